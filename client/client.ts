@@ -11,7 +11,7 @@ import { checkEncodable, checkedOptions } from '../messaging/verb-options.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import type { Kind } from '../schemas/kind.ts';
 import type { KubeObject, UntypedObject } from '../schemas/object.ts';
-import { checkArgument, ofType } from '../schemas/options.ts';
+import { checkArgument, ofType, refuseOptions } from '../schemas/options.ts';
 import type { PlacementReport } from '../schemas/placement-report.ts';
 import type { MetricsList } from '../schemas/usage.ts';
 import { type ActorSelector, ActorSet } from './actor-set.ts';
@@ -372,7 +372,9 @@ export class Client implements AsyncDisposable {
   actor<T extends UntypedObject, E, R, S extends string = string>(
     { kind }: TypedKind<T, E, R, S>,
     id: ActorAddress,
-  ): ActorRef<T, E, R, S> {
+  ): ActorRef<T, E, R, S>;
+  actor({ kind }: TypedKind<unknown, unknown>, id: ActorAddress, ...extra: unknown[]): unknown {
+    refuseOptions(extra, 'actor', 'pass them to each call, and a namespace as { namespace, id }');
     return new ActorRef(this, kind, resolveActor(kind, id));
   }
 

@@ -22,8 +22,7 @@ import { scrape } from '../messaging/telemetry/scrape.ts';
 import { isConditionTrue } from '../schemas/conditions.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { Findings } from '../schemas/findings.ts';
-import { isPlainObject } from '../schemas/json.ts';
-import { checkArgument, fields, ofType } from '../schemas/options.ts';
+import { checkArgument, fields, isOptions, ofType } from '../schemas/options.ts';
 import { FALLBACK_CLASS } from '../schemas/volume/default-class.ts';
 import { ClusterFaults } from './cluster-faults.ts';
 import { type ClusterOptions, checkedClusterOptions, nodeConfigOf } from './cluster-options.ts';
@@ -161,10 +160,8 @@ export class Cluster extends DashboardClient {
 
 const CLOSE_OPTIONS = fields<CloseOptions>({ keepContainers: ofType('boolean') });
 
-/** As a listener, `close` can get a signal's name, an event or an error, which are no options. */
 function keepsContainers(options: CloseOptions | undefined): boolean {
-  const isLiteral = isPlainObject(options) && options.constructor?.name === 'Object';
-  if (isLiteral) checkArgument(CLOSE_OPTIONS, options, 'close: options');
+  if (isOptions(options)) checkArgument(CLOSE_OPTIONS, options, 'close: options');
   return options?.keepContainers === true;
 }
 

@@ -286,6 +286,17 @@ export function checkArgument(rule: Rule, value: unknown, path: string): void {
   rule(value, path, new OptionFindings(ARGUMENT_WORDING, fail));
 }
 
+/** As a listener, a function can get a signal's name, an event or an error, which are no options. */
+export function isOptions(value: unknown): boolean {
+  return isPlainObject(value) && value.constructor?.name === 'Object';
+}
+
+/** For the extra arguments of a function that has no options. Errors: `BAD_REQUEST`. */
+export function refuseOptions(extra: readonly unknown[], name: string, advice?: string): void {
+  if (extra.some(isOptions))
+    throw new TroupeError('BAD_REQUEST', `${name} takes no options${advice ? `; ${advice}` : ''}`);
+}
+
 /** Validates the options that define a kind or a part of its machine, which `owner` names. Errors: `INVALID`. */
 export function checkDefinition(
   rule: Rule,

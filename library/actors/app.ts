@@ -6,6 +6,7 @@ import { type ActorAddress, resolveActor } from '../../messaging/actor-address.t
 import type { ObjectHistory, PointInTime } from '../../messaging/history.ts';
 import { toToken } from '../../messaging/identity.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { refuseOptions } from '../../schemas/options.ts';
 import type { ClusterStreams } from '../cluster-streams.ts';
 import type { DashboardClient } from '../dashboard-client.ts';
 import { createHandler, type Handler, type HandlerParts } from '../http/handler.ts';
@@ -44,7 +45,8 @@ function inNamespace(
   const resource = (kind: string, options?: { readonly namespace?: string }) =>
     client.resource(kind, { ...options, namespace: options?.namespace ?? namespace });
   return {
-    actor: (definition, id) => client.actor(definition, resolveActor(definition.kind, id, namespace)),
+    actor: (definition, id, ...extra) =>
+      client.actor(definition, resolveActor(definition.kind, id, namespace), ...extra),
     actors: (definition, selector) =>
       client.actors(definition, { ...selector, namespace: selector?.namespace ?? namespace }),
     resource: resource as Client['resource'],
@@ -268,7 +270,9 @@ export class App implements AsyncDisposable {
    * process.once('SIGTERM', () => server.close(() => app.close()));
    * ```
    */
-  close(): Promise<void> {
+  close(): Promise<void>;
+  close(...extra: unknown[]): Promise<void> {
+    refuseOptions(extra, 'close', 'pass drain to serve');
     return this.#parts.close();
   }
 

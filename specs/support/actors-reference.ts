@@ -62,7 +62,8 @@ export function actorsReference(): string {
   const members = [
     ...app.matchAll(new RegExp(String.raw`(?:${COMMENT})?^ {2}(?:readonly |async )?(\w+)[(:<]`, 'gms')),
   ]
-    .filter(([, , name]) => name !== 'constructor')
+    // The first overload of a method has its comment.
+    .filter(([, , name], at, all) => name !== 'constructor' && name !== all[at - 1]?.[2])
     .map(([, comment, name]) => sectionOf(`app.${name}`, comment, options));
   return [INTRODUCTION, '## Functions\n', ...functions, '## The app\n', ...members].join('\n');
 }

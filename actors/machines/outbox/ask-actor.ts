@@ -5,7 +5,14 @@ import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import { resolveActor } from '../../../messaging/actor-address.ts';
 import { withCall } from '../../../messaging/telemetry/summary.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
-import { checkDefinition, checkedLater, fields, mandatory, must } from '../../../schemas/options.ts';
+import {
+  checkDefinition,
+  checkedLater,
+  fields,
+  mandatory,
+  must,
+  refuseOptions,
+} from '../../../schemas/options.ts';
 import { refOfWork, scopeOfInvocation } from '../invocations/live-actor.ts';
 import { ASKING_LOGIC } from '../xstate/invoke-identity.ts';
 import { runOfInvocation } from './runs.ts';
@@ -55,8 +62,13 @@ export function askActor<
 ): PromiseActorLogic<
   ReplyTo<Replies, Type, unknown extends Replies ? unknown : undefined>,
   AskInput<Event & { readonly type: Type }>
-> {
-  type Reply = ReplyTo<Replies, Type, unknown extends Replies ? unknown : undefined>;
+>;
+export function askActor(
+  kind: TypedKind<unknown, unknown, unknown> | string,
+  type?: string,
+  ...extra: unknown[]
+): PromiseActorLogic<unknown, AskInput<AnyEventObject>> {
+  refuseOptions([type, ...extra], 'askActor', 'set timeoutMs in the input of the invoke');
   targetOf(kind, '');
   const check = (input: unknown) => {
     const refuse = (text: string) => new TroupeError('BAD_REQUEST', text);
@@ -66,29 +78,25 @@ export function askActor<
       throw refuse(`askActor: the event must have the type "${type}"`);
     return { to: targetOf(kind, id), event, timeoutMs };
   };
-  const logic = fromPromise<Reply, AskInput<Event & { readonly type: Type }>>(
-    async ({ input, self, signal }) => {
-      const scope = scopeOfInvocation(self);
-      if (!scope?.callActor)
-        throw new TroupeError('UNSUPPORTED', 'askActor runs only in a kind from defineKind');
-      const { to, event, timeoutMs } = check(input);
-      const run = runOfInvocation(refOfWork(self));
-      const reply = scope.callActor(to, event, 'reply', run) as Promise<Reply>;
-      if (timeoutMs === null) return reply;
-      return new Promise((resolve, reject) => {
-        const text = `no reply to "${event?.type}" within ${timeoutMs} ms; it may still be applied`;
-        const timer = scope.world.clock.after(timeoutMs, () => {
-          const name = typeof kind === 'string' ? kind : kind.kind.kind;
-          const named = orElse(text, () =>
-            withCall(text, name, resolveActor(to.kind, to.address), event.type),
-          );
-          reject(new TroupeError('TIMEOUT', named));
-        });
-        signal.addEventListener('abort', () => timer.cancel());
-        reply.then(resolve, reject).finally(() => timer.cancel());
+  const logic = fromPromise<unknown, AskInput<AnyEventObject>>(async ({ input, self, signal }) => {
+    const scope = scopeOfInvocation(self);
+    if (!scope?.callActor)
+      throw new TroupeError('UNSUPPORTED', 'askActor runs only in a kind from defineKind');
+    const { to, event, timeoutMs } = check(input);
+    const run = runOfInvocation(refOfWork(self));
+    const reply = scope.callActor(to, event, 'reply', run);
+    if (timeoutMs === null) return reply;
+    return new Promise((resolve, reject) => {
+      const text = `no reply to "${event?.type}" within ${timeoutMs} ms; it may still be applied`;
+      const timer = scope.world.clock.after(timeoutMs, () => {
+        const name = typeof kind === 'string' ? kind : kind.kind.kind;
+        const named = orElse(text, () => withCall(text, name, resolveActor(to.kind, to.address), event.type));
+        reject(new TroupeError('TIMEOUT', named));
       });
-    },
-  );
+      signal.addEventListener('abort', () => timer.cancel());
+      reply.then(resolve, reject).finally(() => timer.cancel());
+    });
+  });
   ASKING_LOGIC.set(logic, check);
   return logic;
 }

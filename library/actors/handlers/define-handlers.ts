@@ -23,6 +23,7 @@ import type { PublicTypes } from '../../../schemas/custom/public-snapshot.ts';
 import type { Plain } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { refuseOptions } from '../../../schemas/options.ts';
 import { throwWithOwnFields } from './errors.ts';
 import { eventsSchemaOf } from './inputs.ts';
 import { handlersMachine } from './machine.ts';
@@ -167,7 +168,13 @@ export function defineHandlers<
   checkOptions(options);
   const definition = definitionOf(options as never);
   checkSchedules(definition);
-  return { ...definition, of: (app, id) => methodsOf(definition, app, id) as never };
+  return {
+    ...definition,
+    of(app, id, ...extra: unknown[]) {
+      refuseOptions(extra, 'of', 'pass them to each call, and a namespace as { namespace, id }');
+      return methodsOf(definition, app, id) as never;
+    },
+  };
 }
 
 function definitionOf(options: HandlersOptions<object, object>): ActorDefinition {

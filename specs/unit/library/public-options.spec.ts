@@ -192,6 +192,34 @@ test('each method of a cluster, an app and their handles refuses an unknown or i
   await expectNoFaults(owners, ['cluster.apply', 'app.project', 'actor.ask', 'pod.run', 'job.untilComplete']);
 });
 
+test('a function without options refuses them', async () => {
+  const Tab = actors.defineHandlers({ kind: 'Tab', state: {}, mutations: { add: () => 1 } });
+  await using app = await actors.serve({ kinds: [Tab], time: 'virtual', logger });
+  await using cluster = await troupe.startCluster({ time: 'virtual', nodes: 0, logger });
+  const projection = await app.project(Tab, { name: 'a', prune() {} }, () => {});
+  const call = async (owner: any, name: string, ...values: unknown[]) => owner[name](...values);
+  const messages = [
+    call(Tab, 'of', app, 'a', { requestId: 'r' }),
+    call(app, 'actor', Tab, 'a', { namespace: 'b' }),
+    call(cluster, 'actor', Tab, 'a', { namespace: 'b' }),
+    call(actors, 'askActor', Tab, 'add', { timeoutMs: 1_000 }),
+    call(actors, 'askActor', Tab, { timeout: 1 }),
+    call(projection, 'close', { drain: 1 }),
+    call(app, 'close', { drain: 1 }),
+  ].map(messageOf);
+  expect(await Promise.all(messages)).toEqual([
+    expect.stringContaining('of takes no options; pass them to each call'),
+    expect.stringContaining('actor takes no options'),
+    expect.stringContaining('actor takes no options'),
+    expect.stringContaining('askActor takes no options; set timeoutMs in the input'),
+    expect.stringContaining('askActor takes no options; set timeoutMs in the input'),
+    'close takes no options',
+    'close takes no options; pass drain to serve',
+  ]);
+  expect(await Tab.of(app, 'a').add()).toBe(1);
+  for (const signal of ['SIGTERM', new Event('abort'), new Error('closed')]) await call(app, 'close', signal);
+});
+
 describe.each([undefined, ''])('a variable that is %j', (unset) => {
   const TARGET = ['servers', 'context', 'connection', 'jsDomain', 'jsApiPrefix'];
   const STORE = ['nats', 'directory', 'cluster'];
