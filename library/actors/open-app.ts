@@ -104,7 +104,9 @@ function appOf(options: ServeOptions, started: Started, slot: Slot): App {
   const client = new AppClient({ ...requests, ...extras }, time?.waitClock ?? clock, reader);
   const forStreams = { clock: client.clock, jetStream: jetStreamOf(store), definitions: kinds, replicas };
   const streams = new ClusterStreams({ ...requests, ...forStreams, freeDiskBytes: connection.freeDiskBytes });
-  const projections = new Projections({ world: ports, cluster, inTime, credential: connection.credential });
+  const { credential } = connection;
+  const isInMemory = !isDurable(options);
+  const projections = new Projections({ world: ports, cluster, inTime, isInMemory, credential });
   let closed: Promise<void> | undefined;
   const close = (): Promise<void> => {
     if (slot.newest !== own) return closed ?? client.close();

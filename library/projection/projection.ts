@@ -8,7 +8,7 @@ import type { World } from '../../messaging/ports.ts';
 import { exponential, keepRunning, poll, updateWithRetry } from '../../messaging/retry.ts';
 import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { atLeast, checkArgument, fields } from '../../schemas/options.ts';
+import { atLeast, checkArgument, fields, refuseOptions } from '../../schemas/options.ts';
 import { type Position, readPosition, type StoredPosition, writePosition } from './position.ts';
 import { RefusalSearch } from './refusal-search.ts';
 import { askRun, Run, type RunOptions } from './run.ts';
@@ -22,6 +22,8 @@ const POLL_DELAY = exponential(5, 250);
 /** How long `close` waits for the user's function. */
 const CLOSE_MS = 5_000;
 const SEQUENCES_PER_MS = 1_000;
+/** Lower, so that a store in memory neither prunes the rows of a durable store nor overtakes its writes. */
+const SEQUENCES_PER_MS_IN_MEMORY = 100;
 /**
  * More sequence numbers than a holder can use between two writes of its position. It is skipped only after a silence,
  * so the numbers do not run ahead of the time.
@@ -39,6 +41,7 @@ export interface ProjectionParts extends RunOptions {
   /** Resolves with `work`. In virtual time, it moves the clock meanwhile. */
   readonly inTime: <T>(work: Promise<T>) => Promise<T>;
   readonly onClosed: () => void;
+  readonly isInMemory?: boolean;
 }
 
 type Objects = Awaited<ReturnType<typeof objectBucket>>;
@@ -125,7 +128,9 @@ export class Projection implements AsyncDisposable {
   }
 
   /** Leaves the projection to the other replicas, after waiting up to five seconds for a running batch. */
-  async close(): Promise<void> {
+  close(): Promise<void>;
+  async close(...extra: unknown[]): Promise<void> {
+    refuseOptions(extra, 'close');
     const { world, inTime, onClosed } = this.#parts;
     const waited = new AbortController();
     this.#closing.abort();
@@ -190,7 +195,8 @@ export class Projection implements AsyncDisposable {
     const gap = stored?.holder && stored.holder !== this.#holder ? SEQUENCE_GAP : 0;
     const unused = Math.max(this.#run?.sequence ?? 0, (stored?.sequence ?? 0) + gap);
     // With the time, the numbers also rise after the store has gone back or was replaced.
-    const sequence = Math.max(nowMs * SEQUENCES_PER_MS, unused);
+    const perMs = this.#parts.isInMemory ? SEQUENCES_PER_MS_IN_MEMORY : SEQUENCES_PER_MS;
+    const sequence = Math.max(nowMs * perMs, unused);
     const epoch = bucket.epoch.revision;
     const version = newestVersion(this.#parts.definition);
     const own = { holder: this.#holder, sequence, epoch, version };

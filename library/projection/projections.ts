@@ -14,7 +14,8 @@ const METRICS_MS = 2_000;
 
 type Labels = Readonly<Record<'kind' | 'projection', string>>;
 
-export interface ProjectionsOptions extends Pick<ProjectionParts, 'world' | 'cluster' | 'inTime'> {
+export interface ProjectionsOptions
+  extends Pick<ProjectionParts, 'world' | 'cluster' | 'inTime' | 'isInMemory'> {
   /** The ID of the connection's limited credential, if it has one. */
   readonly credential: string | undefined;
 }
@@ -36,7 +37,7 @@ export class Projections {
   ): Promise<Projection> {
     checkArgument(PROJECTION_OPTIONS, options, 'options');
     checkArgument(ofType('function'), apply, 'apply');
-    const { world, cluster, inTime, credential } = this.#options;
+    const { world, cluster, inTime, isInMemory, credential } = this.#options;
     const { plural, kind } = definition.kind;
     const id = projectionId(plural, options.name);
     if (this.#isClosed) throw new TroupeError('UNAVAILABLE', 'the app is closed');
@@ -58,6 +59,7 @@ export class Projections {
       world: { ...world, trace: world.trace.with(labels) },
       cluster,
       inTime,
+      isInMemory,
       definition,
       id,
       subject: subjectsOf(cluster).projection(plural, options.name),

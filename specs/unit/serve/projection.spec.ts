@@ -57,6 +57,23 @@ test('a projection gets every actor, and then each change and deletion', async (
   expect(app.logger.warn).not.toHaveBeenCalled();
 });
 
+test('a store in memory numbers its changes below those of any durable store, and above its earlier runs', async () => {
+  async function run() {
+    await using app = await serve({ kinds: [Order], nats: 'memory' });
+    await Order.of(app, 'a').add(1);
+    const sequences: number[] = [];
+    const prune = (sequence: number) => sequences.push(sequence);
+    const orders = await app.project(Order, { name: 'sql', prune }, ([change]) => prune(change!.sequence));
+    await orders.caughtUp();
+    expect(sequences).toHaveLength(2);
+    return sequences;
+  }
+  const [first, second] = [await run(), await run()];
+  const durableIn2020 = Date.UTC(2020, 0) * 1_000;
+  expect(Math.max(...second)).toBeLessThan(durableIn2020);
+  expect(Math.min(...second)).toBeGreaterThan(Math.max(...first));
+});
+
 test("a machine's change has its state and whole context, whatever its status shows", async () => {
   await using app = await start();
   const apply = jest.fn();
