@@ -65,7 +65,7 @@ export const ERRORS = {
     reason: 'Invalid',
     http: 422,
     retry: false,
-    about: "the machine of a user's actor threw an exception; the request was not applied",
+    about: "the code of a user's actor threw an exception; the request was not applied",
   },
   QUARANTINED: {
     reason: 'InternalError',

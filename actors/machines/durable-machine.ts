@@ -414,7 +414,6 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
 
   private openOutbox(): Outbox {
     this.outbox = new Outbox(this.actor, this.host, {
-      rerunFailed: this.definition.keyRetention?.rerunFailed,
       logFields: () => logFieldsOf(this),
       onBlocked: (sequence, text) =>
         this.stuck.mark({ type: 'outbox', sequence }, { reason: 'OutboxBlocked', text }),

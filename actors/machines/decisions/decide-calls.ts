@@ -136,7 +136,9 @@ function repeaterOf(
   { definition }: DurableTurn,
 ): Repeater {
   if (request?.isFromOutbox) return isLimited ? 'limited' : 'trusted';
-  return (request?.hasKey || notes?.callerLeft) && definition.keyRetention?.rerunFailed ? 'trusted' : 'none';
+  // A page generates its key, and a late copy of its request must not run after it has got the error.
+  const isChosen = request?.hasKey && !request.isKeyBrief;
+  return (isChosen || notes?.callerLeft) && definition.keyRetention?.rerunFailed ? 'trusted' : 'none';
 }
 
 /** Errors: the refusal of a call whose sender waits, so that nothing of it is stored. */
@@ -321,6 +323,7 @@ function ended(given: Commit, running: RunningCall, turn: DurableTurn): Commit {
     ...(isFutile && isRedelivery({ from }) && { isReported: true }),
     id: letter ? failureIdOf(letter) : message.id,
     isAwaited: request && true,
+    mayRerun: (request && repeaterOf({ request }, turn) === 'trusted') || undefined,
     error,
     stack,
     run: JSON.stringify(run),

@@ -31,7 +31,7 @@ export const CALL_FAILED = 'troupe.callFailed';
 export const MUTATION_THREW = 'troupe.mutationThrew';
 
 export interface FailedCall
-  extends Pick<StoredFailure, 'isAwaited' | 'isReported' | 'notes' | 'review' | 'release'> {
+  extends Pick<StoredFailure, 'isAwaited' | 'mayRerun' | 'isReported' | 'notes' | 'review' | 'release'> {
   readonly id: string;
   readonly from: string | undefined;
   readonly caller: string | undefined;

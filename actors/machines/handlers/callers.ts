@@ -104,7 +104,7 @@ export class Callers {
 
   private withReruns(given: ActorMessage): ActorMessage {
     const message = this.withLastOutcome(given);
-    if (!this.owner.definition.keyRetention?.rerunFailed) return message;
+    if (!hasKey(message.origin)) return message;
     const answer = (reply: ActorReply) =>
       reply.ok || reply.receipt === undefined
         ? message.answer(reply)

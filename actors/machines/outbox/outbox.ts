@@ -52,7 +52,6 @@ const SEND_AHEAD = { minMessages: 100, share: 16 };
 
 /** What the outbox needs of its actor's machine. */
 export interface OutboxHooks {
-  readonly rerunFailed: boolean | undefined;
   logFields(): object;
   onBlocked(sequence: number, text: string): void;
   blockedKinds(): readonly string[];
@@ -373,7 +372,7 @@ export class Outbox {
       const isAnswered = await this.storeFailure(message, uid);
       return {
         isHeld: false,
-        endsRun: isAnswered && message.failure.from !== 'actor' && !this.hooks.rerunFailed,
+        endsRun: isAnswered && message.failure.from !== 'actor' && !message.failure.mayRerun,
       };
     }
     const send = (since: number) =>

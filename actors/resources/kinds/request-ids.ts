@@ -15,8 +15,8 @@ export interface RequestIdOptions {
    */
   readonly maxBytes?: number;
   /**
-   * If true, a repeat of a call that has thrown runs again, as a webhook needs. A handler keeps its key, and repeats
-   * none of its calls. By default, the repeat gets the same exception.
+   * A repeat of a call that has thrown runs again, as a webhook needs. A handler keeps its key, and repeats none of its
+   * calls. If false, the repeat gets the same exception. Default: true.
    */
   readonly rerunFailed?: boolean;
 }
@@ -24,11 +24,7 @@ export interface RequestIdOptions {
 /** An actor reads all of its pages before it accepts an ID, which must take less time than a request may. */
 export const ALLOWED_BYTES = { min: 16 * 1024, max: 64 * 2 ** 20 };
 
-export function keyRetentionOf(
-  given: RequestIdOptions | undefined,
-  refuse: (text: string) => Error,
-): KeyRetention | undefined {
-  if (given === undefined) return undefined;
+export function keyRetentionOf(given: RequestIdOptions = {}, refuse: (text: string) => Error): KeyRetention {
   const { retention = DEFAULT_KEY_RETENTION.retentionMs, maxBytes = DEFAULT_KEY_RETENTION.maxBytes } = given;
   const retentionMs = typeof retention === 'string' ? parseDuration(retention) : retention;
   if (retentionMs === undefined || !Number.isFinite(retentionMs) || retentionMs < OUTCOME_WINDOW_MS)
@@ -39,5 +35,5 @@ export function keyRetentionOf(
   const { min, max } = ALLOWED_BYTES;
   if (!Number.isInteger(maxBytes) || maxBytes < min || maxBytes > max)
     throw refuse(`requestIds.maxBytes must be a whole number from ${min} to ${max}`);
-  return { retentionMs, maxBytes, ...(given.rerunFailed && { rerunFailed: true }) };
+  return { retentionMs, maxBytes, rerunFailed: given.rerunFailed ?? true };
 }

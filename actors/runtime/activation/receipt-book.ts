@@ -233,6 +233,7 @@ export class ReceiptBook {
     const isCopy = typeof identity === 'object' && stopsCopies(cache.outcomes, identity);
     if (
       this.retention.rerunFailed &&
+      termOfKey(message) === 'lasting' &&
       reply.error.code === 'STEP_FAILED' &&
       !isCopy &&
       message.event.type !== REFUSED

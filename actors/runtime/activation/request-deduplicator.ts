@@ -27,7 +27,7 @@ import {
 import { MAX_REPLY_BYTES } from '../ledger/receipts.ts';
 import { refusalOfOtherType, storedTypeOf } from '../ledger/request-shape.ts';
 import { streamLedger } from '../ledger/stream-marks.ts';
-import { type ActorMessage, type ActorReply, hasKey, type Origin, verbOf } from '../message.ts';
+import { type ActorMessage, type ActorReply, hasKey, type Origin, termOfKey, verbOf } from '../message.ts';
 import { RecentCache } from '../store/recent.ts';
 import { AckRecovery } from './ack-recovery.ts';
 import type { ActivationHost } from './activation-host.ts';
@@ -156,9 +156,10 @@ export class RequestDeduplicator {
   }
 
   /** See `ActorHandle.mayRerun`. */
-  mayRerun({ origin }: ActorMessage): boolean {
+  mayRerun(message: ActorMessage): boolean {
+    const { origin } = message;
     const { kind, cache } = this.actor;
-    if (!kind.behavior.keyRetention?.rerunFailed || !hasKey(origin)) return false;
+    if (!kind.behavior.keyRetention?.rerunFailed || termOfKey(message) !== 'lasting') return false;
     return typeof origin.identity === 'object' && !stopsCopies(cache.outcomes, origin.identity);
   }
 

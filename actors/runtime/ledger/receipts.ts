@@ -17,7 +17,7 @@ export interface KeyRetention {
   readonly retentionMs: number;
   /** The size of one actor's keys of one term at which it refuses new ones. Their replies may take as much again. */
   readonly maxBytes: number;
-  /** A repeat of a request that has thrown is decided again. */
+  /** A request with a lasting key that has thrown is decided again when it is repeated. */
   readonly rerunFailed?: boolean;
 }
 

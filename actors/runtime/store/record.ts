@@ -334,6 +334,8 @@ export interface StoredFailure extends Pick<StuckCause, 'message' | 'stack' | 'r
   readonly isRefusal?: true;
   /** A caller may be waiting, so the outbox first waits for it to confirm the error. */
   readonly isAwaited?: true;
+  /** @internal A caller that has got the error can continue the run, by repeating its request. */
+  readonly mayRerun?: true;
   /** `retry` skips it, normally because its sender was told that it was not applied. */
   readonly isReported?: true;
   /** The work has ended, and is only listed. It also has `isReported`, so that the `retry` of 0.7.0 skips it. */

@@ -201,7 +201,7 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     const needsReview = ({ code, origin }: any) =>
       origin === 'actor'
         ? code === 'UNREACHABLE' && AWAITED.includes(work.via)
-        : has('rerunFailed') && hasId(work);
+        : !has('no reruns') && /request ID|app's handle/.test(work.via);
     return entriesOf(work).some((spec) =>
       spec.review
         ? spec.review === 'PartlyApplied' && (needsReview(spec) || needsLostState(journal, work, spec))

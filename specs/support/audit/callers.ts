@@ -82,7 +82,7 @@ function repeated(pauseMs: number, send: typeof withId): Caller {
       service.site.clock.sleep(pauseMs + work.delayMs).then(attempt),
     ]);
     const told = (answer: Answer) => attempts.find((one) => one.answer === answer);
-    const isRerun = service.web.program.has('rerunFailed');
+    const isRerun = !service.web.program.has('no reruns');
     const [accepted, declined] = [told('accepted'), told('declined')];
     if (isRerun && accepted && declined && kindOf(work.to) === 'Wallet') {
       // An error ends the work that was accepted before it, and a repeat after it starts that work again.

@@ -130,7 +130,7 @@ const GROUPS = {
   options: {
     ...plain('concurrency', 'releaseWhileWaiting', 'retry policy', 'requestIds', 'small mailbox', 'schemas'),
     ...plain('presence', 'projection', 'drain', 'added field', 'upgrade', 'renamed schedule', 'idle records'),
-    ...plain('admission', 'rerunFailed'),
+    ...plain('admission', 'no reruns'),
     ...plain('changed type', 'wider subject'),
     expireAfter: VIRTUAL,
     jitter: VIRTUAL,

@@ -49,7 +49,6 @@ export function hasRunOnOtherState(journal: Journal, { work, runs, redeliveredAt
   // An operator who names a dead letter has decided that it may run.
   if (!other || (redeliveredAt ?? Infinity) <= other.at) return false;
   // Until a call is applied, a client's repeat is as good as a new request.
-  const isRepeat =
-    journal.plan.options.includes('rerunFailed') && /request ID|page|app's handle/.test(work.via);
+  const isRepeat = !journal.plan.options.includes('no reruns') && /request ID|app's handle/.test(work.via);
   return !isRepeat || hasAppliedCall(journal, work, other.at);
 }

@@ -124,7 +124,7 @@ export class Program {
       }),
       // The audit's kills are not the fault of an invocation.
       crashLimit: Infinity,
-      requestIds: when('rerunFailed', { rerunFailed: true }) ?? when('requestIds', { retention: '72h' }),
+      requestIds: when('no reruns', { rerunFailed: false }) ?? when('requestIds', { retention: '72h' }),
       admission: when('admission', {
         operations: ['CREATE', 'UPDATE', 'DELETE'],
         validate: () => this.clock.sleep(20),

@@ -25,7 +25,8 @@ export interface Site {
   checkpoint(id: string): Promise<unknown>;
 }
 
-const requestIds = { retention: '24h' };
+// Each caller must get the stored exception. rerun-failed.long.spec.ts and the audit cover the reruns.
+const requestIds = { rerunFailed: false };
 const subscribes = (kind: string) => [
   { stream: 'PAYMENTS', subject: `payments.${kind}.*`, actor: ({ tokens }: any) => tokens[2] },
 ];

@@ -89,7 +89,6 @@ test('the outcome of a rerun replaces the exception in its page', async () => {
   const Counter = defineKind({
     kind: 'Counter',
     machine: machine.provide({ actions: { add: assign({ count }) } }),
-    requestIds: { rerunFailed: true },
     replies: { add: ({ context }) => context.count },
   });
   const host = await MachineHost.start(Counter);

@@ -66,15 +66,15 @@ test.each(['retry', 'repeat'])(
     await run(start([Wallet]));
     const { router } = replicas[0]!.replica.source as any;
     const ask = jest.spyOn(router, 'ask');
-    const pay = () =>
+    const pay = (withinMs = 100) =>
       run(
         Wallet.of(client, 'a')
-          .pay(undefined, { requestId: 'p', withinMs: 100 })
+          .pay(undefined, { requestId: 'p', withinMs })
           .catch(({ code }) => code),
       );
     expect(await pay()).toBe('TIMEOUT');
     isFixed = true;
-    if (end === 'repeat') expect(await pay()).toBe('STEP_FAILED');
+    if (end === 'repeat') expect(await pay(10_000)).toBeUndefined();
     else expect(await run(client.actor(Wallet, 'a').retry())).toMatchObject({ messages: 1 });
     await run(router.ask(...ask.mock.calls.find(([, event]: any) => event.type === CREATE)!));
     expect(await run(client.failures())).toEqual([]);

@@ -34,7 +34,7 @@ const violatedRules = (journal: Journal): string[] => audit(journal).map(({ rule
 
 describe('a repeated request that is both accepted and declined', () => {
   test('must not be applied if the error came last', async () => {
-    const journal = await cleanRun(['rerunFailed'], {
+    const journal = await cleanRun([], {
       0: work('t1', 'repeated request ID', { conduct: 'throw', ms: 22_000, delayMs: 8_000 }),
       1: work('t2', 'ask', { to: 'w2' }),
     });
@@ -44,7 +44,7 @@ describe('a repeated request that is both accepted and declined', () => {
 
   test('must have an end if it was accepted after the error', async () => {
     const body = [{ token: 's2', form: 'flaky I/O', calls: [], failsOn: [1] }];
-    const journal = await cleanRun(['rerunFailed'], {
+    const journal = await cleanRun([], {
       0: work('t1', 'repeated request ID', { conduct: 'slow', delayMs: 1_000, body }),
     });
     // The rerun is lost before it starts.
@@ -176,7 +176,7 @@ test('a partly applied callee is left undone by the retry of its caller only if 
 
 test("a client's repeat runs on a later actor only if no call was applied", async () => {
   const body = awaiting(work('t3', 'call', { to: 'w2', conduct: 'refuse' }));
-  const journal = await cleanRun(['rerunFailed'], {
+  const journal = await cleanRun([], {
     0: work('t1', 'ask'),
     1: work('t2', 'repeated request ID', { delayMs: 8_000, body }),
     5: work('t4', 'delete'),

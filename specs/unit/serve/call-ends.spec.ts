@@ -142,30 +142,28 @@ test.each<[string, Caller]>([
   expect(await site.booked()).toEqual([]);
 });
 
-test.each(['before', 'with', 'after'])(
-  'a repeat %s a retry gets the error only if that ends the call',
-  async (when) => {
-    await using site = await start();
-    const pay = () =>
-      site.a.pay(30, { requestId: 'r', withinMs: 200 }).then(
-        () => 'paid',
-        (error: any) => error.code,
-      );
-    site.hold();
-    void pay();
-    await site.app.advance('500ms');
-    site.bank.open();
-    expect(await site.listed()).toHaveLength(1);
-    if (when === 'after') await site.repair();
-    const [code] = await Promise.all([pay(), when === 'with' && site.repair()]);
-    await site.repair();
-    expect(
-      { before: ['STEP_FAILED'], with: ['STEP_FAILED', 'TIMEOUT', 'paid'], after: ['paid'] }[when],
-    ).toContain(code);
-    expect(await pay()).toBe(code === 'STEP_FAILED' ? code : 'paid');
-    expect([await site.booked(), await site.listed()]).toEqual([code === 'STEP_FAILED' ? [] : [30], []]);
-  },
-);
+test.each(['before', 'with', 'after'])('a repeat %s a retry leads to one booking', async (when) => {
+  await using site = await start();
+  const pay = () =>
+    site.a.pay(30, { requestId: 'r', withinMs: 200 }).then(
+      () => 'paid',
+      (error: any) => error.code,
+    );
+  site.hold();
+  void pay();
+  await site.app.advance('500ms');
+  site.bank.open();
+  expect(await site.listed()).toHaveLength(1);
+  if (when === 'after') await site.repair();
+  const [code] = await Promise.all([pay(), when === 'with' && site.repair()]);
+  await site.repair();
+  expect(
+    { before: ['STEP_FAILED'], with: ['STEP_FAILED', 'TIMEOUT', 'paid'], after: ['paid'] }[when],
+  ).toContain(code);
+  expect(await site.booked()).toEqual(code === 'STEP_FAILED' ? [] : [30]);
+  expect(await pay()).toBe('paid');
+  expect([await site.booked(), await site.listed()]).toEqual([[30], []]);
+});
 
 test.each([false, true])(
   'the call of a process that dies with its error is kept; replica crashes: %s',

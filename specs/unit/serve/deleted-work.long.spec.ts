@@ -1,7 +1,7 @@
 // The work of an actor that is deleted or expires is kept for `retry`, or else left to an operator.
 import { fail, named, sagaBank, Wallet } from '../../support/saga-bank.ts';
 
-const RERUNS = { requestIds: { retention: '72h', rerunFailed: true } };
+const RERUNS = { requestIds: { retention: '72h' } };
 const debit = ({ call }: any) => call(Wallet, 'ada').debit(30);
 
 describe('a handler whose actor goes away', () => {

@@ -100,7 +100,8 @@ describe.each([0, 8_000])('[long] a handler that takes %d ms', (ms) => {
     await kinds.world.clock.advance(130_000);
     for (const repeat of [method, ask]) {
       expect([await outcome(repeat('a', 7)), await outcome(repeat('b', 7))]).toEqual([99, 98]);
-      expect(await outcome(repeat('c', 7))).toMatchObject(FAILED);
+      // The first repeat of the call that has thrown runs with its own input.
+      expect(await outcome(repeat('c', 7))).toBe(91);
     }
   });
 

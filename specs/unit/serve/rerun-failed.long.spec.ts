@@ -1,10 +1,10 @@
-// With `rerunFailed`, a repeat after an exception runs again, and applies nothing twice.
+// A repeat after an exception runs again, and applies nothing twice.
 import { assign, createMachine } from 'xstate';
 import { clientOf } from '../../../client/index.ts';
 import { defineKind } from '../../../library/actors/index.ts';
 import { fail, sagaBank, Wallet } from '../../support/saga-bank.ts';
 
-const RERUNS = { requestIds: { retention: '72h', rerunFailed: true } };
+const RERUNS = { requestIds: { retention: '72h' } };
 const debit = ({ call }: any) => call(Wallet, 'ada').debit(30);
 
 describe('rerunFailed', () => {
@@ -42,9 +42,9 @@ describe('rerunFailed', () => {
   test.each([
     [RERUNS, fail, [-30]],
     [RERUNS, ({ refuse }: any) => refuse('no'), []],
-    [{}, fail, []],
+    [{ requestIds: { rerunFailed: false } }, fail, []],
   ])(
-    'runs a mutation again only after an exception, and only if it is set: %#',
+    'runs a mutation again only after an exception, unless that is turned off: %#',
     async (options, first, entries) => {
       const bank = await sagaBank(options);
       bank.code.note = first;

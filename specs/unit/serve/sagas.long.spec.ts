@@ -13,7 +13,7 @@ import { injectLimits } from '../../support/limits.ts';
 import { fail, named, sagaBank, Wallet } from '../../support/saga-bank.ts';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
-const RERUNS = { requestIds: { retention: '72h', rerunFailed: true } };
+const RERUNS = { requestIds: { retention: '72h' } };
 const debit = ({ call }: any) => call(Wallet, 'ada').debit(30);
 const debitAndFail = (scope: any) => debit(scope).then(fail);
 
