@@ -40,7 +40,10 @@ export function exportsProgram(release, { entries }) {
 export async function compareTypes(root, release, [former, current], files) {
   const errors = await errorsOf(root, release, current, files);
   const suspects = [...new Set(errors.map(({ file }) => file))].filter((file) => file !== EXPORTS_FILE);
-  const known = new Set((await errorsOf(root, release, former, suspects)).map(({ key }) => key));
+  // A declaration file changes the errors of the files that are compiled with it.
+  const declarations = suspects.length > 0 ? files.filter((file) => file.endsWith('.d.ts')) : [];
+  const before = await errorsOf(root, release, former, [...suspects, ...declarations]);
+  const known = new Set(before.map(({ key }) => key));
   const added = errors.filter(({ key }) => !known.has(key));
   const quoted = ({ file, line, text }) =>
     `${text}\n> ${readFileSync(join(current, file), 'utf8').split('\n')[line - 1].trim()}`;

@@ -12,6 +12,8 @@ const BLOCK = /(?:as `(\S+)`:\n\n)?^```(tsx?|js)\n(.*?)^```/gms;
 const RANDOM_ID = /\b[0-9a-f]{8}[0-9a-f.-]{28,}/g;
 /** Of a log entry, the level and the message are compared. Its stack has the paths and lines of the build. */
 const LOG_ENTRY = /^\{"time":"[^"]*",("level":"\w+","message":"[^"]*").*/gm;
+/** The release prints it only if the nats-server on PATH is 2.9. Today's build syncs with that one too. */
+const NOT_SYNCED = /^.*this nats-server cannot sync each write.*\n?/gm;
 
 /** The code blocks that import Troupe, as `[path, text]`. Each page is a folder, and a block with a test is a spec. */
 export function documentedPrograms(release) {
@@ -60,7 +62,7 @@ export async function comparePrograms(projects, documented, isChosen) {
       projects.map((project) => node(project, [`${path}.mjs`, ...args])),
     );
     const [expected, actual] = [before, now].map(({ output }) =>
-      output.replace(LOG_ENTRY, '$1').replace(RANDOM_ID, 'ID'),
+      output.replace(NOT_SYNCED, '').replace(LOG_ENTRY, '$1').replace(RANDOM_ID, 'ID').trimEnd(),
     );
     const isSame = before.code === 0 && now.code === 0 && actual === expected;
     results.push({

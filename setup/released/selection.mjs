@@ -9,6 +9,11 @@ export const CORRECTED = [
     name: 'specs/docs/guides/explore/1.spec.ts: only a paid booking is charged',
     reason: 'It fails with the release too: the guide shows a bug that explore must find.',
   },
+  {
+    name: 'docs/guides/many-actors/1.ts',
+    reason: 'It passes an unset NATS_URL as `nats`, which kept every actor in memory and is now refused.',
+  },
+  { name: 'types of exports.ts', reason: 'A projection needs `prune`, or it keeps erased rows.' },
 ];
 
 /** Code blocks that print or have a test, but cannot run alone. */
@@ -24,6 +29,8 @@ export const ONLY_COMPILED = [
   // They need root, and the files of examples/chaos.
   'specs/docs/guides/lab/1.spec.ts',
   'specs/docs/guides/lab/3.spec.ts',
+  // It needs a cluster in Docker, and vitest.
+  'specs/docs/guides/embedding/7.spec.ts',
 ];
 
 /** Besides the documented programs without arguments. Each must print what it prints with the release. */
