@@ -61,6 +61,10 @@ function subscriptionsOf(world: World): any {
   return [{ stream: 'DEPOSITS', subject: 'deposits.*', actor, event }];
 }
 
+/** Each release adds a field, which needs no upgrade. */
+const fieldsOf = (release: number) =>
+  Object.fromEntries(Array.from({ length: release }, (_, index) => [`release${index + 1}`, true]));
+
 /** `release` tells two releases of the kinds apart. */
 export function kindsOf(world: World, release: number) {
   const Fees = defineHandlers({
@@ -102,7 +106,7 @@ function handlersOf(world: World, release: number, Fees: any) {
   const { place } = world;
   return defineHandlers({
     kind: 'Account',
-    state: { booked: [] as number[], [`release${'I'.repeat(release)}`]: true },
+    state: { booked: [] as number[], ...fieldsOf(release) },
     subscribes: subscriptionsOf(world),
     retry: place === 'handler with retry' ? { attempts: 2 } : undefined,
     handlers: {
@@ -124,7 +128,7 @@ function mutationsOf(world: World, release: number) {
   const bookLater = ({ timers }: any, cents: number) => timers.set(`${cents}`, 10).book(cents);
   return defineHandlers({
     kind: 'Account',
-    state: { booked: [], [`release${'I'.repeat(release)}`]: true },
+    state: { booked: [], ...fieldsOf(release) },
     subscribes: subscriptionsOf(world),
     mutations: { book, deposit: world.place === 'mutation' ? book : bookLater },
   });
@@ -181,7 +185,7 @@ function machineOf(world: World, release: number) {
     actions: assign(({ event, self }: any) => ({ cents: event.input, note: run(world, 'action', self.id) })),
   };
   const machine = createMachine({
-    context: { id: '', booked: [], cents: 0, note: null, [`release${'I'.repeat(release)}`]: true },
+    context: { id: '', booked: [], cents: 0, note: null, ...fieldsOf(release) },
     entry: assign({ id: ({ self }: any) => self.id }),
     initial: 'idle',
     states: {
