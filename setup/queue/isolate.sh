@@ -57,6 +57,9 @@ if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
   sed 's/[a-z_]\+/+&/g' /sys/fs/cgroup/cgroup.controllers >/sys/fs/cgroup/cgroup.subtree_control
 fi
 
+# Jobs share Jest's cache, whose temporary files are named after the process ID. It would be the same in every job.
+if [ -w /proc/sys/kernel/ns_last_pid ]; then shuf -i 100-20000 -n 1 >/proc/sys/kernel/ns_last_pid; fi
+
 # This shell stays to reap orphans, and reports the exit code.
 set +e
 "$@" 3>&-
