@@ -8,6 +8,9 @@ import type { PatchVerb, Verb } from './history.ts';
 /** Selects the objects of the workload. */
 export const LABEL = 'lab.troupe.dev/history';
 
+/** The name of the objects whose tombstones the workload compacts. A caller's own request ID would keep one for a day. */
+export const RETIRED = 'retired';
+
 export const PATCH_TYPES: Readonly<Record<PatchVerb, string>> = {
   'merge-patch': 'application/merge-patch+json',
   'json-patch': 'application/json-patch+json',
@@ -33,7 +36,7 @@ export function libraryClient(name: string, client: Client, ids?: Random): ApiCl
     sendsEvents: true,
     async request(verb, id, body) {
       const path = `${id.namespace}/${id.name}`;
-      const options = ids?.below(2) ? { requestId: ids.uuid() } : {};
+      const options = ids?.below(2) && id.name !== RETIRED ? { requestId: ids.uuid() } : {};
       switch (verb) {
         case 'get':
           return (await raw.ask(verb, id)).value;

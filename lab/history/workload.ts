@@ -4,7 +4,7 @@ import { MAX_HISTORY } from '../../messaging/buckets.ts';
 import type { Clock, Random } from '../../messaging/ports.ts';
 import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import type { ApiClient } from './api-client.ts';
+import { type ApiClient, RETIRED } from './api-client.ts';
 import { Callers, CLUSTER_TARGETS, CONTESTED, GATE, type Targets } from './callers.ts';
 import { COUNTERS } from './counter-machine.ts';
 import { type History, hasSucceeded, keyOf, type Operation, type Watch } from './history.ts';
@@ -52,7 +52,7 @@ export class Workload {
     this.#options = options;
     this.#targets = options.targets ?? CLUSTER_TARGETS;
     const plurals = new Set(this.#targets.hot.map(({ plural }) => plural));
-    this.#retired = [...plurals].map((plural) => ({ plural, name: 'retired' }));
+    this.#retired = [...plurals].map((plural) => ({ plural, name: RETIRED }));
     this.#recorder = new Recorder(options.clock, options.namespace);
     this.#callers = new Callers(this.#recorder, options.clients, options.random);
   }

@@ -31,11 +31,15 @@ const withChange = ({ online, changes }: any, type: string, caller: unknown) => 
   changes: online.includes(caller) === (type === 'joined') ? -1e9 : changes + 1,
 });
 
+/** Each release adds a field, which needs no upgrade. */
+const fieldsOf = (version: number) =>
+  Object.fromEntries(Array.from({ length: version }, (_, index) => [`v${index + 1}`, true]));
+
 const SORTS = {
   mutations: ({ sleep, version, hasPresence = true, unwelcome }: Release): any =>
     defineHandlers({
       kind: 'Room',
-      state: { online: [] as string[], changes: 0, [`v${version}`]: true },
+      state: { online: [] as string[], changes: 0, ...fieldsOf(version) },
       publicState: ({ online }) => ({ online }),
       log: defineLog<string>(),
       publicLog: (text) => text,
@@ -64,7 +68,7 @@ const SORTS = {
       status: ({ context }) => ({ state: context }),
       presence: hasPresence ? presence : undefined,
       machine: createMachine({
-        context: { online: [], changes: 0, [`v${version}`]: true },
+        context: { online: [], changes: 0, ...fieldsOf(version) },
         initial: 'idle',
         states: {
           idle: { on: { joined: [refusal, { actions }], left: { actions }, work: 'busy' } },

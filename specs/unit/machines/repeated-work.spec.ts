@@ -48,6 +48,7 @@ async function fixture() {
     kind: 'Payer',
     machine,
     subscribes: [{ stream: 'ORDERS', actor: ({ tokens }) => tokens[1] }],
+    requestIds: { retention: '2m' },
   });
   const { bus, store } = world.of('publisher');
   await jetStreamOf(store).createStream('ORDERS', ['orders.*']);
