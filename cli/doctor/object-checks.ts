@@ -6,7 +6,7 @@ import type { World } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import type { Node } from '../../schemas/node.ts';
 import { storedNodeChecks } from './node-checks.ts';
-import { recoveryChecks } from './recovery-checks.ts';
+import { JETSTREAM_PLURALS, recoveryChecks } from './recovery-checks.ts';
 
 const PLURALS = ['nodes', 'volumesnapshotclasses', 'volumesnapshots', 'persistentvolumeclaims', 'pods'];
 const READ_MS = 30_000;
@@ -16,7 +16,7 @@ export async function objectChecks(world: World, cluster: string, location: stri
   const bucket = await world.store.bucket(bucketsOf(cluster).objects);
   const entries = new Map<string, StoredRecord>();
   const signal = AbortSignal.timeout(READ_MS);
-  for (const plural of PLURALS) {
+  for (const plural of [...PLURALS, ...JETSTREAM_PLURALS]) {
     for await (const event of bucket.watch({ filter: `${plural}.>`, signal })) {
       if (event.type === 'current') break;
       if (event.entry.operation === 'put') entries.set(event.entry.key, event.entry);

@@ -1,11 +1,14 @@
-// Checks what a backup of the cluster does not hold: the snapshots of volumes, and images.
+// Checks what a backup of the cluster does not hold: the snapshots of volumes, images, and lost messages.
 import { DAMAGE, damageMessage } from '../../actors/volume/repository/health.ts';
 import { type Check, warning } from '../../daemon/checks/check.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
 import { savedObjects } from '../../daemon/store/saved-objects.ts';
 import { nameList } from '../../daemon/store/saved-stream.ts';
 import type { Snapshot } from '../../daemon/store/snapshot.ts';
+import { findCondition } from '../../schemas/conditions.ts';
 import { groupBy } from '../../schemas/group-by.ts';
+import { DATA_LOST } from '../../schemas/jetstream/conditions.ts';
+import type { JetStreamObject } from '../../schemas/jetstream/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
@@ -15,6 +18,7 @@ import { pathOf } from '../volumes/objects.ts';
 
 const SNAPSHOTS = 'volume snapshots';
 const PULL_FAILURES = ['ErrImagePull', 'ImagePullBackOff', 'ErrImageNeverPull'];
+export const JETSTREAM_PLURALS = ['natsstreams', 'natsbuckets', 'natsconsumers'];
 
 type Records = Pick<Snapshot, 'records'>;
 
@@ -26,7 +30,29 @@ export function recoveryChecks(stored: Records, location: string): Check[] {
     ...(claims ? [warning('claim backups', claims, fix)] : []),
     ...snapshotWarnings(stored, location),
     ...imageWarnings(stored, location),
+    ...lostDataWarnings(stored, location),
   ];
+}
+
+/** An object in memory has the condition too, but stays Ready. */
+function lostDataWarnings(stored: Records, location: string): Check[] {
+  return JETSTREAM_PLURALS.flatMap((plural) => savedObjects<JetStreamObject>(stored, plural)).flatMap(
+    (one) => {
+      const conditions = one.status?.conditions as
+        | { type: string; status: string; message: string }[]
+        | undefined;
+      const loss = findCondition(conditions, DATA_LOST, 'True');
+      if (!loss || findCondition(conditions, 'Ready', 'True')) return [];
+      const { name, namespace = '' } = one.metadata;
+      const object = `${one.kind.toLowerCase()} ${shellWord(name)} -n ${shellWord(namespace)}${location}`;
+      return warning(
+        'lost data',
+        `${one.kind} ${pathOf(one)} is ${DATA_LOST}: ${loss.message}`,
+        'restore a backup that has the stream, or accept the loss with any change of the spec: ' +
+          `troupe patch ${object} --type merge -p '{"spec":{"description":"reloaded"}}'`,
+      );
+    },
+  );
 }
 
 const createdAt = ({ metadata }: KubeObject): number => Date.parse(metadata.creationTimestamp ?? '');
