@@ -2,7 +2,7 @@
 // A limited user is authorized for that subject, so the filter is built from nothing else.
 
 import { asTroupeError, encode } from '../../../messaging/envelope.ts';
-import { decodeFact } from '../../../messaging/fact.ts';
+import { decodeFact, type Fact } from '../../../messaging/fact.ts';
 import { FactLog } from '../../../messaging/fact-log.ts';
 import { FactReader, type FactStart } from '../../../messaging/fact-reader.ts';
 import { parsePoint } from '../../../messaging/history.ts';
@@ -11,9 +11,10 @@ import type { Clock } from '../../../messaging/ports.ts';
 import type { ApiAddress } from '../../../messaging/subjects.ts';
 import { checkedOptions, type Options } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { preciseTimestamp } from '../../../schemas/time.ts';
 import type { VerbHost } from '../definition/definition.ts';
-import type { NamespaceStart } from '../history/namespace-start.ts';
-import { epochStart } from '../history/window.ts';
+import { epochStamp, type NamespaceStart } from '../history/namespace-start.ts';
+import { epochStart, type Stamp } from '../history/window.ts';
 
 /** A fact has no labels or fields to select by. */
 const OPTIONS = ['facts', 'since', 'cursor', 'allowWatchBookmarks', 'timeoutSeconds'];
@@ -124,6 +125,7 @@ export class FactFeed {
   private async follow(reader: FactReader, sink: FactSink, hiddenUpTo: number): Promise<void> {
     while (!sink.signal.aborted) {
       const fact = await reader.next();
+      if (fact && this.readStart) checkOwnerIsKnown(fact, hiddenUpTo, epochStamp(this.host));
       this.cursor = String(reader.position);
       if (fact && fact.data.revision > hiddenUpTo) sink.send(encode({ ...fact, cursor: this.cursor }));
       await (fact ? sink.ready() : this.pause(sink));
@@ -143,4 +145,14 @@ export class FactFeed {
     });
     this.wake = undefined;
   }
+}
+
+/** A fact from before the epoch may be the reader's own, so it is not skipped. Errors: `GONE`. */
+function checkOwnerIsKnown({ data }: Fact, hiddenUpTo: number, epoch: Stamp): void {
+  if (data.revision > epoch.revision || hiddenUpTo > epoch.revision) return;
+  const details = { oldestRevision: String(epoch.revision), oldestTime: preciseTimestamp(epoch.createdAt) };
+  const text =
+    'a grant in a namespace reads no facts from before the last restore of the store: ' +
+    `the oldest revision available is ${details.oldestRevision} (${details.oldestTime})`;
+  throw new TroupeError('GONE', text, { details });
 }

@@ -1,15 +1,25 @@
 // The **start** of a namespace: the point at which it was created. A grant in a namespace reaches back no further,
 // because a deleted namespace of the same name may have had another owner. A namespace is removed after its objects, so
 // each object of a former one has a deletion before the start.
+//
+// A restore can bring an earlier namespace back in place of a later one, whose Events and facts outlast it. So no start
+// precedes the store's epoch.
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { recordIn, throwNoLeader, type ViewEntry } from '../../runtime/index.ts';
+import {
+  clusterId,
+  epochIn,
+  type RecordOf,
+  recordIn,
+  throwNoLeader,
+  type ViewEntry,
+} from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
 import { isCreation } from './changes.ts';
 import type { Stamp } from './window.ts';
 
-/** A `creationTimestamp` is rounded down to the second. */
+/** A `creationTimestamp` and the time of an epoch are rounded down to the second. */
 const TIMESTAMP_MS = 1_000;
 
 export interface NamespaceStart extends Stamp {
@@ -23,12 +33,22 @@ export interface NamespaceStart extends Stamp {
 const starts = new WeakMap<ViewEntry, NamespaceStart>();
 
 /** As of the host's view. A namespace that does not exist starts at its removal, or is undefined. */
-export async function namespaceStart(
-  { view, bucket, registry }: VerbHost,
-  name: string,
-): Promise<NamespaceStart | undefined> {
-  if (!registry.namespaceKind) return undefined;
-  const key = keyOf({ plural: registry.namespaceKind.plural, namespace: '', name });
+export async function namespaceStart(host: VerbHost, name: string): Promise<NamespaceStart | undefined> {
+  const { namespaceKind } = host.registry;
+  const start =
+    namespaceKind && (await creationOf(host, keyOf({ plural: namespaceKind.plural, namespace: '', name })));
+  return start && { ...start, createdAt: Math.max(start.createdAt, epochStamp(host).createdAt) };
+}
+
+/** Facts up to this revision, and Events before this time, may be of writes that the store no longer has. */
+export function epochStamp({ view, cluster }: VerbHost): Stamp {
+  const { revision, time } = epochIn(
+    view.get(keyOf(clusterId(cluster)))?.record as RecordOf<'clusters'> | undefined,
+  );
+  return { revision, createdAt: time ? Date.parse(time) + TIMESTAMP_MS : 0 };
+}
+
+async function creationOf({ view, bucket }: VerbHost, key: string): Promise<NamespaceStart | undefined> {
   const seen = view.get(key);
   if (seen && starts.has(seen)) return starts.get(seen);
   const start =

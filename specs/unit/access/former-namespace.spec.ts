@@ -198,3 +198,44 @@ test('a service that hosts a kind reads only the deletion of a former actor', as
   const deletion = (await until(bucket.history(key))).find(({ operation }) => operation === 'delete')!;
   expect(await ask(namespace, 'revisions')).toEqual([{ head: [deletion.revision, own] }]);
 });
+
+test('the owner of a namespace that comes back with the store reads nothing of the later one', async () => {
+  const { world, client, until } = await apiWorld();
+  const app = { plural: 'configmaps', namespace, name: 'app' };
+  const write = async (value: string) => {
+    const event = { apiVersion: 'v1', kind: 'Event', metadata: { name: value, namespace }, reason: value };
+    await until(client.create({ ...event, involvedObject: { kind: 'ConfigMap', namespace, name: 'app' } }));
+    await until(client.apply({ ...configMap('app', { value }), metadata: { name: 'app', namespace } }));
+    return until(client.get('configmaps', `${namespace}/app`));
+  };
+  await until(client.create(NAMESPACE));
+  await until(client.apply([...grantOf('ann', [READ], namespace), ...grantOf('auditor', [READ])]));
+  await until(client.raw.ask('inspect', app));
+  await write('first');
+  const goBack = world.network.buckets.get('troupe_spec')!.mark();
+  await until(client.delete('namespaces', namespace));
+  await world.clock.advance(5_000);
+  await until(client.create(NAMESPACE));
+  const later = (await write('second')).metadata.resourceVersion!;
+  await world.clock.advance(2_000);
+  goBack();
+  await until(client.create(configMap('next')));
+  await world.clock.advance(15_000);
+  await write('third');
+  const rawOf = (user: string) =>
+    clientOf({ ...client.raw.requester, cluster: 'spec', onBehalfOf: userNamed(user) }).raw;
+  const read = (user: string, verb: string, id: typeof app, options?: object) =>
+    until(rawOf(user).ask(verb, id, { options })).then(
+      ({ value }) => JSON.stringify(value),
+      ({ code }) => code,
+    );
+  const events = { plural: 'events', namespace, name: '' };
+  expect(await read('auditor', 'list', events)).toContain('second');
+  expect((await read('ann', 'list', events)).match(/"reason":"\w+"/g)).toEqual(['"reason":"third"']);
+  expect(await read('ann', 'get', { ...events, name: 'second' })).toBe('NOT_FOUND');
+  expect(await read('ann', 'get', app, { asOf: Number(later) })).toBe('GONE');
+  expect(await read('ann', 'history', app)).toMatch(/^(?!.*second).*third/);
+  expect(await read('ann', 'inspect', app)).not.toContain(`"revision":${later}`);
+  const changes = rawOf('ann').changes({ ...app, name: '' }, { resourceVersion: String(Number(later) - 1) });
+  await expect(until(changes[Symbol.asyncIterator]().next())).rejects.toMatchObject({ code: 'GONE' });
+});
