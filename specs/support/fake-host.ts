@@ -59,8 +59,9 @@ export class FakeHost {
   readonly nameRequests: any[] = [];
   readonly heartbeats: any[] = [];
   readonly facts: any[] = [];
-  /** The pods and nodes that `list` returns. */
-  podList: unknown[] = [];
+  /** The pods and nodes that `list` returns. Default: the pods that it has sent to the agent, and not stopped. */
+  podList: unknown[] | undefined;
+  private readonly bound = new Map<string | undefined, Pod>();
   nodeList: unknown[] = [];
   /** ConfigMaps and Secrets by `plural/name`, all in the namespace `default`. */
   private readonly objects = new Map<string, object>();
@@ -103,11 +104,13 @@ export class FakeHost {
   }
 
   run(pod: Pod, fence = this.nextFence()): Promise<any> {
+    this.bound.set(pod.metadata.uid, pod);
     return this.request('run', { pod, fence });
   }
 
   stop(pod: Pod, graceSeconds = 30, fence = this.nextFence()): Promise<any> {
     const { uid, name, namespace } = pod.metadata;
+    this.bound.delete(uid);
     return this.request('stop', { uid, name, namespace, graceSeconds, fence });
   }
 
@@ -225,7 +228,8 @@ export class FakeHost {
       return { ...this.nodes.at(-1), spec: { podCIDR: this.podCIDR } };
     if (plural === 'nodes' && verb === 'list') return { metadata: {}, items: this.nodeList };
     if (plural === 'pods' && verb === 'list') {
-      return { apiVersion: 'v1', kind: 'PodList', metadata: { resourceVersion: '1' }, items: this.podList };
+      const items = this.podList ?? [...this.bound.values()];
+      return { apiVersion: 'v1', kind: 'PodList', metadata: { resourceVersion: '1' }, items };
     }
     if (plural === 'csinodes' && verb === 'create') return decode(message.data) as object;
     if (verb === 'token') {

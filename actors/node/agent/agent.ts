@@ -32,7 +32,7 @@ import {
   listRuntimeInventory,
   type RuntimeInventory,
 } from './recovery/adoption.ts';
-import { OrphanCollector } from './recovery/orphans.ts';
+import { OrphanCollector, tryListBoundPods } from './recovery/orphans.ts';
 import { StrayContainerCollector } from './recovery/strays.ts';
 import { ClusterReferences } from './references/cluster.ts';
 import { Heartbeat } from './registration/heartbeat.ts';
@@ -284,7 +284,7 @@ class RunningAgent implements ManagedAgent {
   private async adopt(): Promise<void> {
     const { world, runtime } = this.options;
     const { scope, podWorkers } = this;
-    await adoptStoredPods(scope, podWorkers);
+    await adoptStoredPods(scope, podWorkers, () => tryListBoundPods(this.client, scope));
     this.images.start();
     const orphans = new OrphanCollector(scope, this.client, podWorkers, () => this.membership.isNode);
     this.orphans = orphans;
@@ -398,7 +398,7 @@ class RunningAgent implements ManagedAgent {
     const onRetry = (error: unknown) =>
       trace.log('warn', 'failed to resume the pods', { error: String(error) });
     await retryUntilAborted({ clock, delayMs, onRetry }, signal, () =>
-      adoptPods(scope, podWorkers, podWorkers.paused),
+      adoptPods(scope, podWorkers, podWorkers.paused, () => tryListBoundPods(this.client, scope)),
     );
     this.onMembershipChange(true);
   }

@@ -38,6 +38,10 @@ export class AgentClient {
     this.limits = options.limits;
   }
 
+  get isConnected(): boolean {
+    return this.world.bus.status === 'connected';
+  }
+
   /** Sends an event to an actor's mailbox and resolves to its reply. */
   sendEvent(id: ActorId, event: object): Promise<unknown> {
     const subject = this.subjects.fromNode(this.node).mail(shardOf(id, this.shards), id);
@@ -88,7 +92,7 @@ export class AgentClient {
 
   /** Publishes if connected. Nothing is buffered. */
   publish(subject: string, body: object): void {
-    if (this.world.bus.status === 'connected') this.world.bus.publish(subject, encode(body));
+    if (this.isConnected) this.world.bus.publish(subject, encode(body));
   }
 
   private async request(

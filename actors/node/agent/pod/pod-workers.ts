@@ -50,8 +50,6 @@ export class PodWorkers {
   onChange: (worker: PodWorker) => void = () => {};
   private readonly node: NodeScope;
   private readonly client: AgentClient;
-  /** Pods that their actors no longer assign to this node. */
-  private readonly unassigned = new WeakSet<PodWorker>();
   /** The pods that have not ended, and that this node believes to be assigned to it. */
   private readonly active = new Set<PodWorker>();
   private readonly reservations: Reservations;
@@ -145,8 +143,15 @@ export class PodWorkers {
     return { accepted: true, gone: worker.isGone };
   }
 
-  /** Resumes a pod from its checkpoint and its state in the runtime. */
-  adopt(checkpoint: PodCheckpoint, found: RuntimePodState | undefined, lost: LostRuns): void {
+  /** Resumes a pod from its checkpoint and its state in the runtime. One that `isUnassigned` is only terminated. */
+  adopt(
+    stored: PodCheckpoint,
+    found: RuntimePodState | undefined,
+    lost: LostRuns,
+    isUnassigned = false,
+  ): void {
+    const graceSeconds = stored.graceSeconds ?? stored.pod.spec?.terminationGracePeriodSeconds ?? 30;
+    const checkpoint = isUnassigned ? { ...stored, graceSeconds } : stored;
     const uid = checkpoint.pod.metadata.uid!;
     const known = this.entries.get(uid);
     if (known && (this.isPaused || !known.isPaused)) return;
@@ -158,6 +163,8 @@ export class PodWorkers {
     const entry = this.add(checkpoint, isRemnant);
     const { worker, reporter } = entry;
     worker.volumes.isAdopted = true;
+    worker.isUnassigned = isUnassigned;
+    if (isUnassigned) this.active.delete(worker);
     if (this.isPaused) {
       for (const id of found?.sandboxes ?? []) worker.addSandbox(id);
       this.pauseEntry(entry);
@@ -350,8 +357,8 @@ export class PodWorkers {
   private terminateUnassigned(entry: Entry): void {
     const { worker } = entry;
     // Acts only once, although every later report of the terminating pod gets the same reply.
-    if (this.unassigned.has(worker)) return;
-    this.unassigned.add(worker);
+    if (worker.isUnassigned) return;
+    worker.isUnassigned = true;
     this.active.delete(worker);
     const { terminationGracePeriodSeconds: own = 30 } = worker.pod.spec ?? {};
     const graceSeconds = entry.mayBeForced ? Math.min(own, FORCED_GRACE_SECONDS) : own;

@@ -61,6 +61,8 @@ export class PodWorker implements ContainerOwner, PodScope {
   isFinished: boolean;
   isDetached = false;
   private isSuspended = false;
+  /** The cluster no longer assigns it to this node. It gets no Events, since its namespace may have a new owner. */
+  isUnassigned = false;
   /** The pod has terminated, and its containers and logs are removed. */
   hasRemovedContainers = false;
   /** The pod has terminated, and its sandbox and volumes are released. */
@@ -321,6 +323,7 @@ export class PodWorker implements ContainerOwner, PodScope {
   }
 
   recordEvent(type: 'Normal' | 'Warning', reason: string, message: string, container?: string): void {
+    if (this.isUnassigned) return;
     const { name, namespace = 'default', uid = '' } = this.pod.metadata;
     const fieldPath = container === undefined ? {} : { fieldPath: fieldPathOf(this.pod, container) };
     this.node.recordEvent(

@@ -1,6 +1,6 @@
 // Adopts pods after an agent restart by matching the stored pod files with the runtime's sandboxes and containers.
-// Running containers are not disturbed. Orphans are only listed here; the agent removes them after it has checked with
-// the API.
+// Running containers are not disturbed. Before it starts a stored pod, the agent asks whether it is still bound.
+// Orphans are only listed here; the agent removes them after it has checked with the API.
 
 import { inParallel } from '../../../../messaging/parallel.ts';
 import { groupBy } from '../../../../schemas/group-by.ts';
@@ -12,6 +12,7 @@ import { lostRun, observeStatus } from '../container/effects.ts';
 import type { Observation, StartedRun } from '../container/run.ts';
 import { attemptOfLogFile } from '../logs/log-parts.ts';
 import { isUid, type PodCheckpoint, readCheckpoints } from '../pod/checkpoint.ts';
+import { podSettings } from '../pod/containers.ts';
 import { inspectSandbox } from '../pod/effects.ts';
 import type { SandboxInfo } from '../pod/events.ts';
 import { lastExit } from '../pod/exits.ts';
@@ -56,13 +57,20 @@ export async function listRuntimeInventory(node: NodeScope): Promise<RuntimeInve
   };
 }
 
+/** Resolves to undefined if the node is cut off. */
+type ListBoundPods = () => Promise<ReadonlyMap<string, Pod> | undefined>;
+
 /** Adopts every pod that has a stored pod file. Returns their number. */
-export async function adoptStoredPods(node: NodeScope, podWorkers: PodWorkers): Promise<number> {
+export async function adoptStoredPods(
+  node: NodeScope,
+  podWorkers: PodWorkers,
+  listBound: ListBoundPods,
+): Promise<number> {
   await node.storage.open();
   const { checkpoints, unreadable } = await readCheckpoints(node.files);
   for (const name of unreadable) node.trace.log('warn', 'skipping an unreadable pod file', { name });
   await pruneLastKnown(node, new Set(checkpoints.map(({ pod }) => pod.metadata.uid!)));
-  await adoptPods(node, podWorkers, checkpoints);
+  await adoptPods(node, podWorkers, checkpoints, listBound);
   return checkpoints.length;
 }
 
@@ -71,15 +79,33 @@ export async function adoptPods(
   node: NodeScope,
   podWorkers: PodWorkers,
   checkpoints: readonly PodCheckpoint[],
+  listBound: ListBoundPods,
 ): Promise<void> {
   const all = await retryTimeouts(node, 'list the pods', () => listRuntimeInventory(node));
+  const stopped: [PodCheckpoint, RuntimePodState | undefined, LostRuns][] = [];
   await inParallel(checkpoints, CONCURRENT_ADOPTIONS, async (one) => {
     const { uid, name, namespace = 'default' } = one.pod.metadata;
     const found = await retryTimeouts(node, `inspect pod ${namespace}/${name}`, () =>
       inspectPod(node, all, uid!),
     );
-    podWorkers.adopt(one, found, await lostRuns(node, one, found));
+    const lost = await lostRuns(node, one, found);
+    if (mayStart(one, found)) stopped.push([one, found, lost]);
+    else podWorkers.adopt(one, found, lost);
   });
+  if (stopped.length === 0) return;
+  // A deletion by force or a restore may have removed them meanwhile.
+  const bound = await listBound();
+  if (node.signal.aborted) return;
+  for (const [one, found, lost] of stopped)
+    podWorkers.adopt(one, found, lost, bound !== undefined && !bound.has(one.pod.metadata.uid!));
+}
+
+/** True if the adoption of this pod can start a container. */
+function mayStart({ pod, ended, graceSeconds }: PodCheckpoint, found: RuntimePodState | undefined): boolean {
+  if (ended || graceSeconds !== undefined) return false;
+  const { main, sidecars } = podSettings(pod);
+  const isRunning = (name: string) => found?.containers.get(name)?.runs.at(-1)?.state === 'running';
+  return !found?.ready || ![...main, ...sidecars].every(isRunning);
 }
 
 /** The runs that were started, but that the runtime has lost or not recorded, as in a power cut. */

@@ -4,7 +4,8 @@
 // a replaced computer) is reported as gone, so that its actor requests it again, or fails it if it never restarts.
 
 import type { ActorId } from '../../../../messaging/identity.ts';
-import { exponential, retryUntilAborted } from '../../../../messaging/retry.ts';
+import { exponential, retry, retryUntilAborted } from '../../../../messaging/retry.ts';
+import { hasCode } from '../../../../schemas/errors.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../../../schemas/pod/phase.ts';
 import type { ReportAnswer } from '../../../../schemas/protocols/node.ts';
@@ -170,6 +171,18 @@ export class OrphanCollector {
     await storage.release(uid);
     for (const folder of POD_FOLDERS) await volumes.remove(`${folder}/${uid}`);
   }
+}
+
+/** Like {@link listBoundPods}, but undefined if no host answers, so that a node that is cut off starts its pods. */
+export async function tryListBoundPods(
+  client: AgentClient,
+  { node, clock, limits, signal }: NodeScope,
+): Promise<ReadonlyMap<string, Pod> | undefined> {
+  if (!client.isConnected) return undefined;
+  const retryIf = (error: unknown) =>
+    hasCode(error, 'UNAVAILABLE', 'TOO_MANY_REQUESTS') && !error.details.noResponders;
+  const policy = { clock, delayMs: limits.retryInitialMs, withinMs: limits.requestMs, retryIf };
+  return retry(policy, signal, () => listBoundPods(client, node)).catch(() => undefined);
 }
 
 /** The pods that are bound to a node, by UID. Reads all pages or fails, since an unlisted pod is removed. */
