@@ -10,6 +10,7 @@ import type { Session } from '../session.ts';
 import { type OpenBackup, openBackup } from '../up/backup-source.ts';
 import { removeOldLookups } from '../volumes/import-snapshot.ts';
 import { refusal } from '../volumes/objects.ts';
+import { checkHasSameUsers } from './owners.ts';
 import { NamespaceRestore, type Outcome } from './restore.ts';
 import { SavedNamespace } from './saved-namespace.ts';
 import { restoreStreams, streamsOf } from './streams.ts';
@@ -47,6 +48,7 @@ export async function restoreNamespace(
   if (flags.streams && streams.length === 0)
     session.warn(`Warning: ${source.name} has no stream or bucket of namespace "${namespace}"`);
   const kinds = await client.kinds.refresh();
+  await checkHasSameUsers(session, backup);
   if (!dryRun) await removeOldLookups(session);
   const outcome = await new NamespaceRestore(session, client, kinds, backup, dryRun).run(async () => {
     if (flags.streams === false || streams.length === 0) return;

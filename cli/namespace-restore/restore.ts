@@ -14,7 +14,6 @@ import type { KindTable } from '../../schemas/kind-table.ts';
 import type { KubeObject, OwnerReference } from '../../schemas/object.ts';
 import { controllerOf } from '../../schemas/owner.ts';
 import { mergePatch } from '../../schemas/patch/merge-patch.ts';
-import type { Pod } from '../../schemas/pod/kind.ts';
 import type { Service } from '../../schemas/service/kind.ts';
 import { DEFAULT_ACCOUNT } from '../../schemas/service-account.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
@@ -259,11 +258,6 @@ function noteOn(saved: SavedObject): string | undefined {
     const command = `troupe patch job ${argumentsFor(saved.object)} -p '{"spec":{"suspend":false}}'`;
     return `it is suspended, because it may have finished after the backup. To run it: ${command}`;
   }
-  if (
-    saved.plural === 'pods' &&
-    ['Never', 'OnFailure'].includes((saved.object as Pod).spec?.restartPolicy ?? '')
-  )
-    return 'it runs again from the beginning, although it may have finished after the backup';
   const { owner, status } = saved.object.metadata.labels ?? {};
   const isPending = owner === 'helm' && status?.startsWith('pending-');
   return isPending ? `the release is ${status}, so Helm refuses upgrades until you roll it back` : undefined;

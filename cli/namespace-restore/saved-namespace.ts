@@ -163,6 +163,9 @@ function reasonToOmit({ plural, object }: SavedObject): string | undefined {
   if (plural === 'configmaps' && name === ROOT_CA) return `the cluster creates ${ROOT_CA}`;
   // A deleted claim stays while a pod uses it, and its StatefulSet would create an empty one.
   if (deletionTimestamp && plural !== CLAIMS) return 'being deleted during the backup';
-  const phase = plural === 'pods' && (object as Pod).status?.phase;
-  return phase === 'Succeeded' || phase === 'Failed' ? 'finished' : undefined;
+  if (plural !== 'pods') return undefined;
+  const { spec, status } = object as Pod;
+  if (status?.phase === 'Succeeded' || status?.phase === 'Failed') return 'finished';
+  if ((spec?.restartPolicy ?? 'Always') === 'Always') return undefined;
+  return 'they run to completion, and may have finished after the backup. To run one again, apply its manifest';
 }

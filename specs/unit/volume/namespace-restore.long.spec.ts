@@ -6,6 +6,7 @@ import '../../../cli/commands/why.ts';
 import { ownVolumeAdvice } from '../../../cli/restore/losses.ts';
 import { volumeChanges } from '../../../daemon/store/restored-volumes.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { bindingOf } from '../../support/rbac.ts';
 import { chart, POD, Shop, WHOLE_DISK } from '../../support/shop-namespace.ts';
 import { CLAIM, PARAMETERS } from '../../support/snapshot-world.ts';
 
@@ -218,14 +219,30 @@ test('a Job that was running at the backup waits for the printed command', async
   expect(await pods()).toHaveLength(1);
 });
 
-test('the line of a pod that never restarts says that it runs again', async () => {
+test.each(['Never', 'OnFailure'])('a pod with the restart policy %s does not run again', async (policy) => {
   const shop = await new Shop().install();
   await shop.apply(
-    `---\n{ apiVersion: v1, kind: Pod, metadata: { name: once }, spec: { restartPolicy: Never, ${POD} } }`,
+    `---\n{ apiVersion: v1, kind: Pod, metadata: { name: once }, spec: { restartPolicy: ${policy}, ${POD} } }`,
   );
   await shop.backUp();
-  const { text } = await (await shop.deleteShop()).command('restore nightly --dry-run');
-  expect(text).toMatch(/pod\/once .*runs again/);
+  expect(await (await shop.deleteShop()).command()).toEqual(ended(0, 'pods (1): they run to completion'));
+  expect((await shop.all('pods')).map(({ metadata }) => metadata.name)).not.toContain('once');
+});
+
+test('a later namespace of the same name gets nothing while it has other users', async () => {
+  const shop = await new Shop().install();
+  const bind = (user: string) => shop.apply(bindingOf(user, 'ClusterRole/admin', 'shop'));
+  await bind('ann');
+  await shop.backUp();
+  await bind('colleague');
+  expect(await shop.command()).toEqual(ended(0));
+  await shop.deleteShop();
+  await shop.apply({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } });
+  await bind('bob');
+  expect(await shop.command()).toEqual(ended(1, 'these RoleBindings give it other users: "bob"'));
+  expect((await shop.all('secrets', 'rolebindings')).map(({ metadata }) => metadata.name)).toEqual(['bob']);
+  await shop.remove('rolebindings', 'shop/bob');
+  expect([await shop.command(), await shop.command()]).toEqual([ended(0), ended(0)]);
 });
 
 test("a user's own volume that a whole restore removes goes back to its claim", async () => {
@@ -320,7 +337,9 @@ test('a wrong namespace, flag or cluster is refused', async () => {
       'the backup has no namespace "shoq", only default, kube-node-lease, kube-public, kube-system, shop.',
     ),
   );
-  expect(await shop.command('restore latest')).toEqual(ended(1, 'pass --repository-config'));
+  expect(await shop.command('restore latest')).toEqual(
+    ended(1, 'pass --repository-config. There are no default backups in'),
+  );
   expect(await shop.troupe('restore nightly --namespace=')).toEqual(
     ended(1, 'is not the name of a namespace'),
   );
