@@ -9,6 +9,8 @@ import {
 } from '../../schemas/access/rbac.ts';
 import { CLIENT_SIGNER } from '../../schemas/access/signing-request.ts';
 import { ADMINISTRATORS, AUTHENTICATED } from '../../schemas/access/user.ts';
+import { sameJson } from '../../schemas/json.ts';
+import type { KubeObject } from '../../schemas/object.ts';
 import { FULL_AUTHORITY } from './rules.ts';
 import { SCHEDULER_ROLES } from './scheduler-roles.ts';
 
@@ -91,6 +93,22 @@ function componentRoles(): Role[] {
     }),
     role('system:certificates.k8s.io:kube-apiserver-client-approver', approve),
   ];
+}
+
+/** True for a default role or binding that grants what a host would store. */
+export function isUnchangedDefault(object: KubeObject): boolean {
+  const { apiVersion, kind, metadata } = object;
+  if (apiVersion !== RBAC_API_VERSION || metadata.annotations?.[AUTOUPDATE] !== 'true') return false;
+  const wanted = defaultRoles()
+    .flat()
+    .find(
+      (one) =>
+        one.kind === kind &&
+        one.metadata.name === metadata.name &&
+        (one.metadata.namespace ?? '') === (metadata.namespace ?? ''),
+    );
+  const grantOf = ({ aggregationRule, rules, subjects }: KubeObject) => aggregationRule ?? rules ?? subjects;
+  return wanted !== undefined && sameJson(grantOf(wanted), grantOf(object));
 }
 
 /** Returns the defaults in stages: an aggregated role comes after the roles that it selects. */

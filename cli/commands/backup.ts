@@ -1,9 +1,11 @@
 // `troupe backup FILE`: saves the objects and streams of a running cluster. `troupe backup verify FILE` checks one.
+import { existsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
-import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
+import { type EncryptionKey, readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
 import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
+import { readBackup } from '../../daemon/store/backup-file.ts';
 import { readBackupKeys } from '../../daemon/store/backup-keys.ts';
 import { INCOMPLETE } from '../../daemon/store/backup-schedule.ts';
 import { shortId } from '../../daemon/store/repository/catalogue.ts';
@@ -92,8 +94,7 @@ export const command: CommandDefinition<BackupFlags> = {
       expiry: flags.expiry === undefined ? undefined : JSON.parse(flags.expiry),
       keys,
       encryptionKey: key,
-      // A schedule keeps its last complete backup, and has no user who could try again.
-      onGap: flags.allowIncomplete || flags.expiry !== undefined ? () => {} : refuseGaps(file!),
+      onGap: await gapHandler(file!, key, flags),
       onReplaced: () => {
         isReplaced = true;
       },
@@ -130,9 +131,26 @@ export const command: CommandDefinition<BackupFlags> = {
   },
 };
 
-function refuseGaps(file: string): (gap: string) => never {
-  const fix =
-    'To save the rest to another file, pass --allow-incomplete, or --no-streams for only the objects.';
+/** An incomplete backup replaces only one that is known to be incomplete. */
+async function gapHandler(
+  file: string,
+  key: EncryptionKey | undefined,
+  { allowIncomplete, expiry }: BackupFlags,
+): Promise<(gap: string) => void> {
+  // A schedule keeps its last complete backup, and has no user who could try again.
+  if (expiry !== undefined) return () => {};
+  if (!allowIncomplete)
+    return refuseGaps(
+      file,
+      'To save the rest, name another file and pass --allow-incomplete, or --no-streams for only the objects.',
+    );
+  if (!existsSync(file) || statSync(file).size === 0) return () => {};
+  const earlier = await readBackup(file, key).catch(() => undefined);
+  if (earlier?.gaps) return () => {};
+  return refuseGaps(file, 'An incomplete backup replaces only an incomplete one: name another file.');
+}
+
+function refuseGaps(file: string, fix: string): (gap: string) => never {
   return (gap) => {
     throw new TroupeError('SETUP', `${file} was not written: ${gap}\n${fix}`);
   };

@@ -240,7 +240,8 @@ function restoreExternal(
     // An interrupted restore leaves a bucket without the cluster record.
     const isIncomplete = !(await (await existingBucket(access))?.get(clusterKey(backup.cluster)));
     const isNew = !plan && isIncomplete;
-    if (!isNew && (await replacement.confirm())) await refuseRunningHosts(access);
+    if (isNew) await replacement.warnOfLostStreams();
+    else if (await replacement.confirm()) await refuseRunningHosts(access);
     const { isEmbedded } = external;
     const lost = isNew ? await offerToRemoveNodes(session, backup, { ...flags, isEmbedded }) : undefined;
     await using accounts = new BackupAccounts(access, external, plan?.natsSigner);

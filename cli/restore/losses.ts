@@ -1,4 +1,5 @@
 // Describes what a whole restore does to the objects and volumes of a store.
+import { isUnchangedDefault } from '../../actors/access/default-roles.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
 import { recordOf } from '../../daemon/store/publications.ts';
 import type { AffectedConsumer } from '../../daemon/store/restored-consumers.ts';
@@ -8,6 +9,9 @@ import { isConditionTrue } from '../../schemas/conditions.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 import { sameJson } from '../../schemas/json.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { controllerOf } from '../../schemas/owner.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import { isDnsPlaceholder } from '../../schemas/service/dns-service.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
 import type { Job } from '../../schemas/workload/job.ts';
@@ -34,25 +38,37 @@ export function objectLosses(current: Snapshot, backup: Snapshot): string[] {
   const changed: KubeObject[] = [];
   const live = objectsOf(current);
   for (const [key, object] of live) {
-    // A host creates it again.
+    // A host creates these again.
     if (object.kind === 'Service' && isDnsPlaceholder(object)) continue;
+    if (isUnchangedDefault(object) && isUnchangedDefault(saved.get(key) ?? object)) continue;
     if (!saved.has(key)) deleted.push(object);
     else if (!sameJson(object, saved.get(key))) changed.push(object);
   }
-  const repeated = [...saved].flatMap(([key, one]) =>
-    isUnfinishedJob(one) && !isUnfinishedJob(live.get(key)) ? [one] : [],
-  );
-  const jobs = `These Jobs have finished or been deleted since the backup, and can run again: ${namesOf(repeated)}`;
+  const repeated = (noun: string, isUnfinished: (object: KubeObject | undefined) => boolean) => {
+    const ended = [...saved].flatMap(([key, one]) =>
+      isUnfinished(one) && !isUnfinished(live.get(key)) ? one : [],
+    );
+    const line = `These ${noun} have finished or been deleted since the backup, and can run again: ${namesOf(ended)}`;
+    return ended.length > 0 ? [line] : [];
+  };
   return [
     ...byKind('These objects are not in the backup, and will be deleted:', deleted),
     ...byKind('These objects will lose their later changes:', changed),
-    ...(repeated.length > 0 ? [jobs] : []),
+    ...repeated('Jobs', isUnfinishedJob),
+    ...repeated('pods', isUnfinishedPod),
   ];
 }
 
 function isUnfinishedJob(object: KubeObject | undefined): boolean {
   if (object?.kind !== 'Job' || object.apiVersion !== 'batch/v1') return false;
   return !['Complete', 'Failed'].some((type) => isConditionTrue((object as Job).status?.conditions, type));
+}
+
+/** A pod without a controller that runs to completion. */
+function isUnfinishedPod(object: KubeObject | undefined): boolean {
+  if (object?.kind !== 'Pod' || object.apiVersion !== 'v1' || controllerOf(object)) return false;
+  const { spec, status } = object as Pod;
+  return (spec?.restartPolicy ?? 'Always') !== 'Always' && !isTerminalPhase(status?.phase);
 }
 
 function namesOf(objects: readonly KubeObject[]): string {
@@ -94,8 +110,7 @@ export function consumerChanges(affected: readonly AffectedConsumer[]): string[]
     const volume = `the earlier volume of claim ${nameOf(claim.metadata)}`;
     return position === undefined
       ? `WARNING: consumer ${name} may be ahead of ${volume}, and skips the messages that only the later one has`
-      : `Consumer ${name} goes back with ${volume} to sequence ${position}. ` +
-          'Its Events count the messages that its stream has lost.';
+      : `Consumer ${name} goes back with ${volume} to sequence ${position}.`;
   });
 }
 

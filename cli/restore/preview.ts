@@ -52,12 +52,13 @@ async function printLosses(
   const cluster = external?.cluster ?? plan?.cluster ?? (await storedCluster(paths.nats)) ?? backup.cluster;
   if (cluster !== backup.cluster) throw new TroupeError('SETUP', `the target is cluster "${cluster}"`);
   const target = restoreTarget(session, paths, cluster, { external, membership });
-  if (await target.isEmpty()) return;
+  const replacement = new Replacement(session, target, backup, options);
+  if (await target.isEmpty()) return replacement.warnOfLostStreams();
   const isStopped = !external && !target.isRunning;
   using _lock = isStopped ? await lockDirectory(paths.directory) : undefined;
   if (isStopped && hasUnfinishedChange(paths.nats))
     throw new TroupeError('SETUP', 'a change of the store was interrupted: start the cluster first');
-  await new Replacement(session, target, backup, options).preview();
+  await replacement.preview();
 }
 
 async function runningServer(session: Session, { directory }: StateDirectory): Promise<ExternalServer> {

@@ -27,7 +27,9 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { requireConsent } from '../confirm.ts';
 import { snapshotWarnings } from '../doctor/recovery-checks.ts';
 import type { Session } from '../session.ts';
+import { holdLocalNode } from './local-node.ts';
 import { consumerChanges, objectLosses, ownVolumeAdvice, volumeAdvice, volumeLosses } from './losses.ts';
+import { lostStreamWarnings } from './lost-streams.ts';
 import { missingImageAdvice } from './missing-images.ts';
 import type { RestoreTarget } from './target.ts';
 
@@ -65,6 +67,7 @@ export class Replacement {
   /** Resolves to true if it has asked. Errors: `SETUP` for a no; a UsageError. */
   async confirm(): Promise<boolean> {
     const { yes, replaceStreams } = this.#options;
+    await this.warnOfLostStreams();
     if ((yes && !replaceStreams) || (await this.#target.isEmpty())) return false;
     const effect = `this replaces ${this.#replaced()}`;
     for (const line of yes ? [`Warning: ${effect}`] : await this.#losses()) this.#session.warn(line);
@@ -76,8 +79,14 @@ export class Replacement {
     });
   }
 
+  async warnOfLostStreams(): Promise<void> {
+    const warnings = await lostStreamWarnings(this.#backup, this.#target, this.#session.clock);
+    for (const line of [...(this.#backup.omissions ?? []), ...warnings]) this.#session.warn(line);
+  }
+
   /** Prints what {@link confirm} would. Call only if the target is not empty. */
   async preview(): Promise<void> {
+    await this.warnOfLostStreams();
     for (const line of await this.#losses()) this.#session.warn(line);
     this.#session.warn(`A restore would replace ${this.#replaced()}. Nothing was changed.`);
   }
@@ -100,6 +109,8 @@ export class Replacement {
 
   /** Call when no host writes to the store. Resolves to what the store gets. */
   async save(backup: Backup, wasInterrupted: boolean, transfer: Transfer): Promise<Backup> {
+    // The agents of members return with their hosts, and their containers still run.
+    if (!this.#target.isRunning) await holdLocalNode(this.#target.directory);
     if (await this.#target.isEmpty()) return backup;
     // An interrupted restore has left a mixture, so the way back leads to what it has saved.
     const earlier = wasInterrupted ? await this.#files.unfinished(this.#key) : undefined;
@@ -125,15 +136,18 @@ export class Replacement {
     // A trial stays a trial, whichever backup of its original it gets.
     const guarded = hasReadOnlyRepositories(current) ? withReadOnlyRepositories(backup) : backup;
     this.#backup = withTwoWritersOf(current, guarded, this.#session.clock.now());
-    this.#consumers = affectedConsumers(current, backup, this.#volumes);
-    // On members, a pod runs on the later volume until its agent is back, and would take the messages again.
-    if (this.#target.isRunning)
-      this.#consumers = this.#consumers.map((one) => ({ ...one, position: undefined }));
+    this.#consumers = this.#affectedConsumers(current, backup, this.#volumes);
     const restored = withRewinds(
       withNewerVolumes(this.#backup, current, this.#session.clock.now()),
       this.#consumers,
     );
     return withRevocationsOf(current, restored);
+  }
+
+  #affectedConsumers(current: Snapshot, backup: Backup, volumes: VolumeChanges): AffectedConsumer[] {
+    const affected = affectedConsumers(current, backup, volumes);
+    // On members, a pod runs on the later volume until its agent is back, and would take the messages again.
+    return this.#target.isRunning ? affected.map((one) => ({ ...one, position: undefined })) : affected;
   }
 
   /** Call when the restore has succeeded. */
@@ -174,9 +188,11 @@ export class Replacement {
     const current = await this.#read().catch((error: Error) => error);
     if (current instanceof Error) return [`The current store cannot be read or saved: ${current.message}.`];
     this.#isSavePromised = isComplete(current);
+    const volumes = volumeChanges(current, this.#backup);
     return [
       ...objectLosses(current, this.#backup),
-      ...volumeLosses(volumeChanges(current, this.#backup)),
+      ...volumeLosses(volumes),
+      ...consumerChanges(this.#affectedConsumers(current, this.#backup, volumes)),
       this.#isSavePromised
         ? `The current store is first saved in ${this.#files.folder}.`
         : 'The current store is incomplete, and cannot be saved.',

@@ -7,7 +7,7 @@ import { type EncryptionKey, storeKey } from '../../daemon/nats-server/encryptio
 import { type NatsServer, readSeeds } from '../../daemon/nats-server/index.ts';
 import { isServing } from '../../daemon/nats-server/nats-server.ts';
 import { clusterFlags, contextFlag, shellWord } from '../../daemon/printed-command.ts';
-import { readPlan, type StateDirectory } from '../../daemon/state/state-directory.ts';
+import { type ClusterPlan, readPlan, type StateDirectory } from '../../daemon/state/state-directory.ts';
 import { FIRST_RESTORE } from '../../daemon/state/state-files.ts';
 import { checkpointPath } from '../../daemon/store/checkpoint.ts';
 import { startMaintenanceServer, streamFolder, withConnection } from '../../daemon/store/maintenance.ts';
@@ -23,6 +23,9 @@ export interface RestoreTarget {
   /** The directory in which the replaced store is saved. */
   readonly directory: string;
   readonly storeKey: EncryptionKey | undefined;
+  /** True for servers that the restore does not start itself, other than members. */
+  readonly isExternal?: boolean;
+  readonly signer?: ClusterPlan['natsSigner'];
   /** True for members, which are not stopped for a restore. */
   readonly isRunning?: boolean;
   /** The flags that select it in another restore. */
@@ -52,6 +55,8 @@ export function restoreTarget(
     const context = globals.contextFile ? ` --context-file ${shellWord(resolve(globals.contextFile))}` : '';
     return {
       ...named,
+      isExternal: true,
+      signer: localStore ? undefined : readPlan(paths)?.natsSigner,
       directory: localStore
         ? localStoreFolder(resolve(globals.contextFile ?? paths.directory))
         : paths.directory,

@@ -1,7 +1,10 @@
 // Opens the backup that `troupe restore` or `troupe backup verify` names: a file, or a snapshot in a repository.
 import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import type { EncryptionKey } from '../../daemon/nats-server/encryption.ts';
+import { shellWord } from '../../daemon/printed-command.ts';
 import { readPlan, type StateDirectory } from '../../daemon/state/state-directory.ts';
+import { DEFAULT_BACKUPS, namesIn } from '../../daemon/state/state-files.ts';
 import { type Backup, readBackup } from '../../daemon/store/backup-file.ts';
 import { INCOMPLETE, omissionsPath } from '../../daemon/store/backup-schedule.ts';
 import { describeEpoch, shortId } from '../../daemon/store/repository/catalogue.ts';
@@ -43,6 +46,17 @@ export interface SourceOptions {
   readonly liveRevision?: number;
 }
 
+function defaultBackupHint({ directory }: StateDirectory): string {
+  const folder = join(directory, DEFAULT_BACKUPS);
+  // A name ends with its time.
+  const timeOf = (name: string) => name.slice(name.lastIndexOf('-'));
+  const files = namesIn(folder).filter((name) => name.endsWith('.backup'));
+  const newest = files.sort((a, b) => (timeOf(a) < timeOf(b) ? -1 : 1)).at(-1);
+  return newest
+    ? `. For the newest default backup, which has no streams, pass ${shellWord(join(folder, newest))}`
+    : `. There are no default backups in ${folder}`;
+}
+
 /** Errors: `SETUP`, or a UsageError. */
 export async function openBackup(
   session: Session,
@@ -52,7 +66,7 @@ export async function openBackup(
   // COMPAT(0.11.0): its files do not record their gaps, but its schedules mark them.
   const read = async (path: string, name: string, isMarked = existsSync(omissionsPath(path))) => {
     const backup = await withTransfer(session, `reading ${name}`, () =>
-      readBackup(path, key, `cannot restore ${name}`),
+      readBackup(path, key, `cannot read ${name}`),
     );
     const gaps = backup.gaps ?? (isMarked ? ['the backup lacks streams or consumers'] : []);
     for (const gap of gaps) session.warn(INCOMPLETE + gap);
@@ -60,7 +74,7 @@ export async function openBackup(
   };
   if (repositoryConfig === undefined && SELECTOR.test(source) && !existsSync(source))
     throw new UsageError(
-      `there is no file "${source}": for a backup in a repository, pass --repository-config`,
+      `there is no file "${source}": for a backup in a repository, pass --repository-config${defaultBackupHint(paths)}`,
     );
   if (repositoryConfig === undefined)
     return { ...(await read(source, source)), [Symbol.asyncDispose]: async () => {} };

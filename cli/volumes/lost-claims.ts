@@ -1,4 +1,4 @@
-// Finds the claims whose local-path volume is lost: its node is not ready, is deleted, or no longer has the data.
+// Finds the claims whose local-path volume is lost: its node is not ready, is deleted, or does not have the data.
 import type { Client } from '../../client/index.ts';
 import { inParallel } from '../../messaging/parallel.ts';
 import { hasCode } from '../../schemas/errors.ts';
@@ -61,7 +61,7 @@ export async function missingData(
   try {
     const id = { plural: 'persistentvolumeclaims', namespace, name };
     const { value } = await raw.ask('measure', id, volume ? { options: { volume } } : {});
-    return (value as MeasureAnswer).isMissing ? 'no longer has the data' : undefined;
+    return (value as MeasureAnswer).isMissing ? 'does not have the data' : undefined;
   } catch (error) {
     if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
     const advice = 'if it is lost, wait until it is NotReady or delete the Node, and run the command again';

@@ -49,8 +49,20 @@ test('a backup that lacks a stream leaves the earlier file, and is not valid if 
     stdout: expect.stringContaining('is valid'),
   });
 
+  expect(await remote('--allow-incomplete')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('name another file'),
+  });
+  expect(fs.readFileSync(file)).toEqual(good);
+  fs.rmSync(file);
+  expect((await run('backup', 'verify', file)).stderr).toContain(`cannot read ${file}: no such file`);
+
   const gap = expect.stringMatching(/^incomplete: .*"orders"/m);
-  for (const flags of [['--allow-incomplete'], ['--expiry', '{"writer":"a","expiresAt":1}']]) {
+  for (const flags of [
+    ['--allow-incomplete'],
+    ['--allow-incomplete'],
+    ['--expiry', '{"writer":"a","expiresAt":1}'],
+  ]) {
     expect(await remote(...flags)).toMatchObject({ code: 0, stderr: gap });
     const verified = await run('backup', 'verify', file);
     expect(verified).toMatchObject({
@@ -71,6 +83,7 @@ test('the objects are saved with the key of the store, and doctor names the stre
     code: 0,
     stderr: expect.stringContaining('holds only objects, and lacks these streams: "orders"'),
   });
+  expect((await run('restore', 'latest')).stderr).toContain(`pass ${file}`);
   expect(readPlan(statePaths(cluster.directory))!.backups).toBeUndefined();
   const { stdout } = await run('doctor', '--cluster', 'spec');
   expect(stdout).toMatch(new RegExp(`^ok +backups .*the latest is ${file}`, 'm'));

@@ -172,7 +172,7 @@ test('a cluster that is restored on a new machine gets the snapshot that was tak
     async () =>
       (await cluster.troupe('why', 'db-0')).stdout.includes('volume restore --node n1') || undefined,
   );
-  const stdout = expect.stringMatching(/default\/data +n1 no longer has the data +restic-\w+ +\d/);
+  const stdout = expect.stringMatching(/default\/data +n1 does not have the data +restic-\w+ +\d/);
   const stderr = expect.stringMatching(
     /^Warning: .* snapshot restic-\w+, which may be newer .* password .*\n$/,
   );

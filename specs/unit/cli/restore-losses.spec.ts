@@ -1,7 +1,9 @@
 // What a whole restore keeps and says, for each pair of moments in the life of a claim, and which saved stores expire.
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { defaultRoles } from '../../../actors/access/default-roles.ts';
 import { encodeRecord, plainRecord } from '../../../actors/runtime/index.ts';
+import { recoveryChecks } from '../../../cli/doctor/recovery-checks.ts';
 import { objectLosses, volumeAdvice, volumeLosses } from '../../../cli/restore/losses.ts';
 import { readKeyFile } from '../../../daemon/nats-server/encryption.ts';
 import { readBackup, writeBackup } from '../../../daemon/store/backup-file.ts';
@@ -156,4 +158,54 @@ test("a backup without kube-dns loses only a user's Service of that name", () =>
   };
   expect(lossesAt(1)).toEqual([]);
   expect(lossesAt(2).slice(1)).toEqual(['  Service: kube-system/kube-dns']);
+});
+
+const storeWith = (...objects: any[]) => ({
+  cluster: 'dev',
+  revision: 1,
+  records: objects.map((one) => {
+    const { name, namespace = '_' } = one.metadata;
+    const value = encodeRecord(plainRecord({ ...one, metadata: { ...one.metadata, uid: name } }));
+    return { key: `${one.kind.toLowerCase()}s.${namespace}.${name}`, revision: 1, value };
+  }),
+});
+
+test('a default role is listed only if a user has changed it', () => {
+  const roles = defaultRoles().flat();
+  const changed = { ...roles[0], rules: [] };
+  expect(objectLosses(storeWith(...roles), storeWith())).toEqual([]);
+  expect(objectLosses(storeWith(changed), storeWith()).slice(1)).toEqual(['  ClusterRole: cluster-admin']);
+  expect(objectLosses(storeWith(...roles), storeWith(changed)).slice(1)).toEqual([
+    '  ClusterRole: cluster-admin',
+  ]);
+});
+
+test('the pods that run to completion, and are gone since the backup, are listed too', () => {
+  const pods = ['Never', 'OnFailure', 'Always'].map((restartPolicy) => {
+    const metadata = { namespace: 'shop', name: restartPolicy.toLowerCase() };
+    return { apiVersion: 'v1', kind: 'Pod', metadata, spec: { restartPolicy } };
+  });
+  expect(objectLosses(storeWith(), storeWith(...pods))).toEqual([
+    'These pods have finished or been deleted since the backup, and can run again: shop/never, shop/onfailure',
+  ]);
+});
+
+test('doctor names a stream that has lost data, unless it is Ready', () => {
+  const stream = (name: string, status: string) => ({
+    kind: 'NatsStream',
+    metadata: { namespace: 'shop', name },
+    status: {
+      conditions: [
+        { type: 'Ready', status },
+        { type: 'DataLost', status: 'True', message: 'it is gone' },
+      ],
+    },
+  });
+  expect(recoveryChecks(storeWith(stream('orders', 'False'), stream('cache', 'True')), '')).toMatchObject([
+    {
+      verdict: 'warning',
+      found: 'NatsStream shop/orders is DataLost: it is gone',
+      cure: expect.stringContaining('troupe patch natsstream orders -n shop --type merge'),
+    },
+  ]);
 });

@@ -116,7 +116,7 @@ test('refuses the way back only to a volume that was erased', async () => {
   await restore(`${CLAIM} --snapshot monday`);
   let erased = first;
   jest.spyOn(MemoryStorage.prototype, 'isMissing').mockImplementation((path) => path.endsWith(erased));
-  await expectRefusal(`restore ${CLAIM} --yes --volume ${first}`, 'which no longer has the data');
+  await expectRefusal(`restore ${CLAIM} --yes --volume ${first}`, 'which does not have the data');
   expect(await world.database()).toBe('Running on n1: monday');
   erased = await volumeName();
   expect(await restore(`${CLAIM} --volume ${first}`)).toBe('unsaved');
