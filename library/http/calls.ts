@@ -28,13 +28,9 @@ export interface Call {
   /** On the monotonic clock. */
   readonly arrivedAt: number;
   readonly caller?: string | undefined;
-  readonly options: {
-    requestId?: string;
-    isIdGenerated?: true;
-    mustBePublic?: true;
-    until?: string[];
-    withinMs?: number;
-  };
+  readonly options: { requestId?: string; until?: string[]; withinMs?: number };
+  /** Not in `options`: the page's stream may be at a replica of the last release, which refuses an unknown one. */
+  readonly flags?: { isIdGenerated?: true; mustBePublic?: true };
   /** The caller has asked not to wait for the state. */
   readonly isAsync: boolean;
 }
@@ -48,7 +44,7 @@ export async function outcomeOf(
   isAwaited = () => true,
 ): Promise<JsonResponse> {
   try {
-    const named = { ...call, options: { ...call.options, caller: call.caller } };
+    const named = { ...call, options: { ...call.options, ...call.flags, caller: call.caller } };
     return await services.counted(() =>
       (call.verb === 'ask' ? ask : send)(services, target, named, signal, isAwaited),
     );

@@ -143,7 +143,8 @@ class Routes {
       event,
       arrivedAt,
       caller: boundedCaller(caller),
-      options: { requestId, isIdGenerated: page && true, mustBePublic, ...wait },
+      options: { requestId, ...wait },
+      flags: { isIdGenerated: page && true, mustBePublic },
       isAsync: wait.until !== undefined && /\brespond-async\b/i.test(request.headers.get('prefer') ?? ''),
     };
     if (page?.channel !== undefined) return this.#stream(request, target, access, { type: 'call', call });
