@@ -422,8 +422,8 @@ test('a new credential takes over from one that is revoked', async () => {
 });
 
 test('a limited service keeps request IDs in pages, and each operation needs its own permission', async () => {
-  const Till = defineKind({
-    kind: 'Till',
+  const Kiosk = defineKind({
+    kind: 'Kiosk',
     machine: createMachine({
       context: { sales: 0 },
       initial: 'open',
@@ -432,33 +432,33 @@ test('a limited service keeps request IDs in pages, and each operation needs its
     }),
     requestIds: { retention: '24h' },
   });
-  const { contextFile } = await issue('keeper', '--kind tills.actors.troupe.dev');
-  await using service = await hostKinds({ definitions: [Till], contextFile });
-  const till = service.actor(Till, 't');
-  const sell = async (at: number) => (await till.ask({ type: 'sell' }, { requestId: `sale-${at}` })).status;
+  const { contextFile } = await issue('keeper', '--kind kiosks.actors.troupe.dev');
+  await using service = await hostKinds({ definitions: [Kiosk], contextFile });
+  const kiosk = service.actor(Kiosk, 't');
+  const sell = async (at: number) => (await kiosk.ask({ type: 'sell' }, { requestId: `sale-${at}` })).status;
   for (let at = 0; at < 30; at += 1) await sell(at);
   expect(await sell(0)).toEqual({ phase: 'open', context: { sales: 1 } });
-  expect((await till.ask({ type: 'close' }, { until: 'closed' })).status.phase).toBe('closed');
-  const page = keyOf(pageId({ ...Till.kind, namespace: 'default', name: 't' }, 0));
+  expect((await kiosk.ask({ type: 'close' }, { until: 'closed' })).status.phase).toBe('closed');
+  const page = keyOf(pageId({ ...Kiosk.kind, namespace: 'default', name: 't' }, 0));
   expect(await (await cluster.nats.store.bucket('troupe_spec')).get(page)).toMatchObject({
     operation: 'put',
   });
 
   await admin.apply([
-    roleOf('pauser', [rule('create', 'tills/pause', 'actors.troupe.dev')]),
+    roleOf('pauser', [rule('create', 'kiosks/pause', 'actors.troupe.dev')]),
     { ...bindingOf('service/keeper', 'ClusterRole/pauser'), metadata: { name: 'pauser' } },
   ]);
-  await till.pause();
+  await kiosk.pause();
   for (const verb of ['resume', 'retry', 'cancel', 'forceDelete'] as const)
-    await expect(till[verb]()).rejects.toThrow(`cannot create resource "tills/${verb.toLowerCase()}"`);
-  await expect(till.edit({ state: 'open' })).rejects.toThrow('cannot create resource "tills/edit"');
-  const { changes } = await admin.history('tills', 't');
+    await expect(kiosk[verb]()).rejects.toThrow(`cannot create resource "kiosks/${verb.toLowerCase()}"`);
+  await expect(kiosk.edit({ state: 'open' })).rejects.toThrow('cannot create resource "kiosks/edit"');
+  const { changes } = await admin.history('kiosks', 't');
   expect(changes.at(-1)!.cause).toMatchObject({ name: 'actor.pause', user: 'service/keeper' });
-  await cluster.troupe('actor', 'edit', 'till/t', '--state', 'closing', '--patch', '{"sales":7}');
-  await cluster.troupe('actor', 'resume', 'till/t');
-  await till.until(({ status }) => status.phase === 'closed' && status.context.sales === 7);
-  await cluster.troupe('actor', 'delete', 'till/t', '--force');
-  await expect(till.get()).rejects.toMatchObject({ code: 'NOT_FOUND' });
+  await cluster.troupe('actor', 'edit', 'kiosk/t', '--state', 'closing', '--patch', '{"sales":7}');
+  await cluster.troupe('actor', 'resume', 'kiosk/t');
+  await kiosk.until(({ status }) => status.phase === 'closed' && status.context.sales === 7);
+  await cluster.troupe('actor', 'delete', 'kiosk/t', '--force');
+  await expect(kiosk.get()).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 
 test('a kind consumes the stream that --stream names, and no other stream or consumer', async () => {
@@ -486,7 +486,8 @@ test('a kind consumes the stream that --stream names, and no other stream or con
   const [position] = await listPlainRecords(await store.bucket('troupe_spec'), 'streampositions');
   expect(position!.object.spec).toMatchObject({ sequence: 4 });
   const { server: servers, creds, ca } = JSON.parse(readFileSync(granted.contextFile, 'utf8'));
-  const own = await connectNats({ ...link.world, servers, creds, ca, name: 'spec' });
+  const { clock, random, trace } = link.world;
+  const own = await connectNats({ clock, random, trace, servers, creds, ca, name: 'spec' });
   const relayed = relayedConsumers(new ClusterLink({ ...link.world, ...own }, 'spec', granted.id));
   try {
     await expect(relayed.read('KV_troupe_spec', '>', 1)).rejects.toMatchObject({ code: 'FORBIDDEN' });
