@@ -83,7 +83,7 @@ test('the objects are saved with the key of the store, and doctor names the stre
     code: 0,
     stderr: expect.stringContaining('holds only objects, and lacks these streams: "orders"'),
   });
-  expect((await run('restore', 'latest')).stderr).toContain(`pass ${file}`);
+  expect((await run('restore', 'latest')).stderr).toContain(`pass '${file}'`);
   expect(readPlan(statePaths(cluster.directory))!.backups).toBeUndefined();
   const { stdout } = await run('doctor', '--cluster', 'spec');
   expect(stdout).toMatch(new RegExp(`^ok +backups .*the latest is ${file}`, 'm'));
