@@ -152,6 +152,7 @@ class RunningAgent implements ManagedAgent {
       capacity,
       allocatable,
       resolver: resolverWith(options.resolver ?? {}, () => this.networking.servers),
+      awaitClusterDns: () => this.networking.awaitClusterDns(),
       announce: createFactPublisher({ client, clock, cluster, node, incarnation: this.incarnation }),
     };
     this.images = new NodeImages(scope, options.disk, options.imageThresholds, (images) =>

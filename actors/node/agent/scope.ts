@@ -80,6 +80,8 @@ export interface NodeScope {
   readonly drainEndpoints: (pod: Pod, sandbox: SandboxInfo | undefined, maxMs: number) => Promise<void>;
   /** Resolves when the pod's NetworkPolicies are enforced; undefined if there is nothing to wait for. */
   readonly enforcePolicies?: (pod: PodToIsolate) => Promise<void> | undefined;
+  /** Resolves when `resolver` has the cluster's DNS server; undefined if there is nothing to wait for. */
+  readonly awaitClusterDns?: () => Promise<void> | undefined;
   readonly prober: Prober;
   readonly images: ImageManager;
   readonly announce: Announce;

@@ -2,6 +2,8 @@
 // cluster DNS and Services as NATS subjects. Each component only runs if the computer has a driver for it. Driver
 // names: `names` provides the DNS sockets, and `requests` forwards NATS requests to pods. `acceptTimeoutMs` limits the
 // wait for a pod to accept its pending connections.
+import { poll } from '../../../../messaging/retry.ts';
+import { TroupeError } from '../../../../schemas/errors.ts';
 import {
   DNS_UNAVAILABLE,
   LOAD_BALANCERS_UNAVAILABLE,
@@ -32,6 +34,8 @@ import { waitUntilAccepted } from './proxy/pending-connections.ts';
 import { type PortConflicts, ServiceProxy } from './proxy/proxy.ts';
 import { RouteMonitor } from './route-monitor.ts';
 import { SavedRoutes } from './saved-routes.ts';
+
+const DNS_WAIT = { delayMs: 20, withinMs: 10_000 };
 
 /** The drivers that only a real node has. */
 export interface RealNetworkDrivers {
@@ -79,6 +83,7 @@ export class NodeNetworking {
   private readonly nameServer: ClusterDns | undefined;
   private readonly subjects: ServiceSubjects | undefined;
   private readonly health: HealthChecks | undefined;
+  private isOpen = false;
 
   constructor({ scope, client, drivers, podWorkers, onFailure, sendHeartbeat }: NodeNetworkingOptions) {
     const { world, podRoutes: routes, packetRules, announcedAddresses, names, requests, health } = drivers;
@@ -154,6 +159,15 @@ export class NodeNetworking {
     return this.nameServer?.servers ?? [];
   }
 
+  /** Undefined if there is nothing to wait for. Errors: `UNAVAILABLE` if the pod network does not open in time. */
+  awaitClusterDns(): Promise<void> | undefined {
+    if (!this.nameServer || this.isOpen) return undefined;
+    const { clock, signal } = this.scope;
+    return poll({ clock, ...DNS_WAIT }, signal, () => this.isOpen).then((isOpen) => {
+      if (!isOpen) throw new TroupeError('UNAVAILABLE', 'the pod network is not ready');
+    });
+  }
+
   /** The rate of requests that this node has received on the subject of a Service. */
   requestsPerSecond(service: string): number {
     return this.subjects?.requestsPerSecond(service) ?? 0;
@@ -188,6 +202,7 @@ export class NodeNetworking {
     const address = gatewayAddress(podCIDR);
     this.proxy?.open(podCIDR, relay, this.nameServer && address);
     await this.nameServer?.open(address);
+    this.isOpen = true;
   }
 
   /** Starts routing to other nodes' pods, once local pods can get addresses. */

@@ -67,6 +67,11 @@ async function createSandbox(worker: PodScope, attempt: number): Promise<PodEven
     return { type: 'pod.refused', failure };
   }
   try {
+    // A stored pod starts while the node still opens its network, and a sandbox keeps its resolv.conf for good.
+    const { hostNetwork, dnsPolicy } = pod.spec!;
+    const dns =
+      !hostNetwork || dnsPolicy === 'ClusterFirstWithHostNet' ? node.awaitClusterDns?.() : undefined;
+    if (dns) await dns;
     if (attempt > 0) await stopOldSandboxes(worker);
     await node.files.makeDirectory(logFolderOf(pod));
     await node.cgroups.bound(
