@@ -48,7 +48,12 @@ import { startTracing } from '../tracing/start.ts';
 import { untilAborted, waitAtMost } from '../waits.ts';
 import { serveSuspension } from './agent-suspension.ts';
 import { type NodeConnection, nodeConnection } from './node-connection.ts';
-import { driversOf, type SimulatedComputer, simulatedComputer } from './simulated-computer.ts';
+import {
+  driversOf,
+  type SimulatedComputer,
+  simulatedComputer,
+  terminateSimulatedPods,
+} from './simulated-computer.ts';
 
 const STOP_MS = 5_000;
 
@@ -294,12 +299,13 @@ async function startSimulatedAgent(options: AgentStartOptions, directory: string
     recreatesVolumes: true,
     completingPod: (uid) => agent.pod(uid),
   });
+  const files = await openFiles(realNodePaths(directory).files);
   const agent = await startAgent({
     ...driversOf(simulated, world.clock),
     world,
     cluster,
     node: name,
-    files: await openFiles(realNodePaths(directory).files),
+    files,
     shards,
     recordEvent,
     limits: config.limits,
@@ -314,6 +320,7 @@ async function startSimulatedAgent(options: AgentStartOptions, directory: string
   });
   const stop = async () => {
     await agent.stop({ leavePods: true });
+    await terminateSimulatedPods({ ...simulated, files, trace: world.trace });
     simulated.runtime.close();
   };
   return { ready: agent.ready, stop, drain: () => waitAtMost(world.clock, STOP_MS, stop()) };

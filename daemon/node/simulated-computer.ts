@@ -1,5 +1,7 @@
 // The containers and disk of a simulated node, and the agent's drivers for them, for `troupe up` and for the library.
 import type { AgentOptions } from '../../actors/node/agent/agent.ts';
+import { MIN_GRACE_SECONDS } from '../../actors/node/agent/container/run.ts';
+import { type StoppedNode, saveExits } from '../../actors/node/agent/pod/stopped-pods.ts';
 import { LABEL } from '../../actors/node/agent/scope.ts';
 import { MemoryDnsSockets } from '../../actors/node/drivers/dns/memory-sockets.ts';
 import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';
@@ -67,4 +69,14 @@ export function driversOf(
     prober: runtime.prober,
     onPodCIDR: (cidr) => runtime.usePodCIDR(cidr),
   };
+}
+
+/** Call when the agent has stopped. The next one then reports what it would after the stop of a real node. */
+export async function terminateSimulatedPods(node: Omit<StoppedNode, 'interrupted'>): Promise<void> {
+  const { runtime, trace } = node;
+  const interrupted = await runtime.listContainers({ state: 'running' });
+  await Promise.all(interrupted.map(({ id }) => runtime.stopContainer(id, MIN_GRACE_SECONDS)));
+  await saveExits({ ...node, interrupted }).catch((error: unknown) =>
+    trace.log('warn', 'cannot save the exits of the containers', { error: String(error) }),
+  );
 }

@@ -221,10 +221,22 @@ test('a simulated cluster runs without root and without /proc', async () => {
     expect(await asUser('up -d --runtime simulated')).toContain(`is up: ${state}`);
     expect(await asUser('up -d')).toContain('is already up');
     await asUser('apply -f examples/nginx-pod.yaml');
-    await until('the pod runs', async () => (await asUser('get pods')).includes('Running') || undefined);
+    const spec = { restartPolicy: 'Never', containers: [{ name: 'main', image: 'busybox' }] };
+    const once = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'once' }, spec };
+    fs.writeFileSync(join(home, 'once.json'), JSON.stringify(once), { mode: 0o644 });
+    await asUser('apply -f ../once.json');
+    await until('the pods run', async () => /Running.*Running/s.test(await asUser('get pods')) || undefined);
     await asUser('stop');
     expect(await leftovers(state)).toEqual([`directory ${state}`]);
     expect(await asUser('up -d')).toContain(`is up: ${state}`);
+    const { status } = await until('the pod has failed', async () => {
+      const pod = JSON.parse(await asUser('get pod once -o json'));
+      return pod.status.phase === 'Failed' ? pod : undefined;
+    });
+    expect([status.reason, status.containerStatuses[0].state.terminated.exitCode]).toEqual([
+      'Terminated',
+      143,
+    ]);
     await asUser('down --yes');
     expect(await leftovers(state)).toEqual([]);
   } finally {

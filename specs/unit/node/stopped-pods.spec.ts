@@ -2,10 +2,42 @@
 import { readCheckpoints, writeCheckpoint } from '../../../actors/node/agent/pod/checkpoint.ts';
 import { logFolderOf } from '../../../actors/node/agent/pod/sandbox.ts';
 import { recordInterruption } from '../../../actors/node/agent/pod/stopped-pods.ts';
+import { MemoryDnsSockets } from '../../../actors/node/drivers/dns/memory-sockets.ts';
+import { terminateSimulatedPods } from '../../../daemon/node/simulated-computer.ts';
+import { silentTrace } from '../../../messaging/system/trace.ts';
 import { podNamed } from '../../support/kernel-world.ts';
 import { named, SECOND_BOOT, started } from '../../support/restarted-node.ts';
 
 const OF_A_JOB = [{ apiVersion: 'batch/v1', kind: 'Job', name: 'job', uid: 'job', controller: true }];
+
+test.each([500, 25_000])(
+  'a stored pod gets cluster DNS if the pod network takes %d ms to open',
+  async (ms) => {
+    const { clock, machine, stop } = await started();
+    await stop();
+    const sandboxes = jest.spyOn(machine.runtime, 'runPodSandbox');
+    await machine.start('n1', { names: new MemoryDnsSockets(clock), onPodCIDR: () => clock.sleep(ms) });
+    await clock.advance(40_000);
+    expect(await machine.running()).toEqual(['web']);
+    expect(sandboxes.mock.calls.map(([{ dns }]) => dns?.servers)).toEqual([['10.244.0.1']]);
+  },
+);
+
+test('a pod that never restarts has the exit code of its container after the stop of a simulated node', async () => {
+  const { clock, machine, statusOf, summary } = await started();
+  const { runtime, files, volumes } = machine;
+  await machine.agent!.stop({ leavePods: true });
+  await clock.until(terminateSimulatedPods({ runtime, files, volumes, trace: silentTrace }));
+  for (const { id } of await runtime.listPodSandbox()) await clock.until(runtime.removePodSandbox(id));
+  await machine.start('n1');
+  await clock.advance(30_000);
+  expect(await statusOf('once')).toMatchObject({
+    phase: 'Failed',
+    reason: 'Terminated',
+    containerStatuses: [{ state: { terminated: { exitCode: 143 } } }],
+  });
+  expect(await summary('web')).toEqual(['Running', 1]);
+});
 
 describe('after a stop', () => {
   test.each([
