@@ -11,6 +11,7 @@ import { restoreMembers } from '../../daemon/members/restore.ts';
 import { recoverStoreChange } from '../../daemon/members/store-change.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
 import { isLoopback, readSeeds, serverPaths } from '../../daemon/nats-server/index.ts';
+import { checkCanOpen } from '../../daemon/nats-server/nats-server.ts';
 import { clusterFlags, directoryFlag } from '../../daemon/printed-command.ts';
 import { lockDirectory } from '../../daemon/state/directory-lock.ts';
 import { checkLocation } from '../../daemon/state/relocation.ts';
@@ -273,6 +274,7 @@ async function stoppedStore(
   if (!plan) checkNamesAreFree(paths.directory, {});
   const store = { directory: createStateDirectory(paths.directory).nats, cluster, clock };
   if (plan) await recoverStoreChange(store);
+  await checkCanOpen(store.directory);
   return store;
 }
 

@@ -5,6 +5,7 @@ import { type Check, type ComputerProbe, missing, ok, warning } from '../../daem
 import { connectWithContext } from '../../daemon/connect.ts';
 import { type Context, contextPath, loadContext } from '../../daemon/context.ts';
 import { findServer, natsServerVersion } from '../../daemon/nats-server/index.ts';
+import { checkCanOpen } from '../../daemon/nats-server/nats-server.ts';
 import { privateServerSyncs, readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import { isFailoverError } from '../../messaging/nats/failover.ts';
@@ -44,7 +45,7 @@ export interface NatsInput {
 }
 
 export async function natsChecks(probe: ComputerProbe, input: NatsInput): Promise<Check[]> {
-  const checks = [await programCheck(input.env)];
+  const checks = [await programCheck(input)];
   const contextFile = input.contextFile ?? contextPath(input.cluster, input.env);
   if (input.explicitContext) return serverChecks(contextFile, input);
   const mode = await probe.mode(contextFile);
@@ -57,7 +58,7 @@ export async function natsChecks(probe: ComputerProbe, input: NatsInput): Promis
   return [...checks, ...(await serverChecks(contextFile, input))];
 }
 
-async function programCheck(env: NodeJS.ProcessEnv): Promise<Check> {
+async function programCheck({ env, directory }: NatsInput): Promise<Check> {
   if (!env.NATS_SERVER && !orElse('', () => findServer(env)))
     return missing('nats-server', 'not found; it is the message bus and store', INSTALL_ADVICE);
   try {
@@ -66,6 +67,8 @@ async function programCheck(env: NodeJS.ProcessEnv): Promise<Check> {
     // Throws for a version that is too old.
     featuresOf(version);
     const found = `${version} at ${program}`;
+    const refusal = await checkCanOpen(statePaths(directory).nats, env).catch((error: Error) => error);
+    if (refusal) return missing('nats-server', refusal.message, '');
     if (supports(version, 'safeReplicas')) return ok('nats-server', found);
     return warning(
       'nats-server',

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import type { Replica } from '../../messaging/nats/replica-reader.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { issueTrust, startNatsServer } from '../nats-server/index.ts';
+import { checkCanOpen } from '../nats-server/nats-server.ts';
 import { type Checkpoint, usableCheckpoint } from '../store/checkpoint.ts';
 import { countUnreadable, withApplied } from '../store/comparison.ts';
 import { type PrivateStore, streamFolder } from '../store/maintenance.ts';
@@ -71,6 +72,7 @@ async function readCopies(store: PrivateStore, objectsFolder: string | undefined
   }
   const copies: Copies = new Map();
   if (folders.size === 0) return copies;
+  await checkCanOpen(nats, environment);
   return withScratchDirectory(store, async (directory) => {
     const start = () =>
       startNatsServer({ directory, clock, environment, trust: 'issued', maintenance: true });

@@ -33,6 +33,7 @@ import {
   sendSignal,
 } from '../../messaging/nats-server/process.ts';
 import { becomesReady, type SpawnedServer, spawnServer } from '../../messaging/nats-server/spawn.ts';
+import { checkServerVersion, recordServerVersion } from '../../messaging/nats-server/store-version.ts';
 import { prepareSync } from '../../messaging/nats-server/sync-attribute.ts';
 import type { Member } from '../../messaging/permissions.ts';
 import type { Clock } from '../../messaging/ports.ts';
@@ -113,8 +114,8 @@ export interface NatsServer {
 }
 
 /**
- * Starts a private nats-server. Errors: `SETUP` if it is not installed or cannot sync, the port is in use or startup
- * fails.
+ * Starts a private nats-server. Errors: `SETUP` if it is not installed, is too old for the store or cannot sync, the
+ * port is in use or startup fails.
  */
 export async function startNatsServer(options: NatsServerOptions): Promise<NatsServer> {
   const program = findServer(options.environment ?? process.env);
@@ -130,13 +131,27 @@ export function isServing(directory: string, environment: NodeJS.ProcessEnv = pr
   return runningServerPid(paths, findServer(environment)) !== undefined && !isMaintenance(paths);
 }
 
+/**
+ * Call before work that would change a stopped store, or open a copy of it. Errors: `SETUP` if this computer's
+ * nats-server is missing or too old for it.
+ */
+export async function checkCanOpen(
+  directory: string,
+  environment: NodeJS.ProcessEnv = process.env,
+): Promise<void> {
+  const paths = serverPaths(resolve(directory));
+  if (!existsSync(paths.store) || isServing(directory, environment)) return;
+  const program = findServer(environment);
+  checkServerVersion(paths, program, await natsServerVersion(program));
+}
+
 type Access = Pick<ConfigurationInput, 'credentials' | 'trust' | 'tls'>;
 
 const LOOPBACK = '127.0.0.1';
 
 class PrivateServer implements NatsServer {
-  readonly version: string;
   readonly syncAlways: boolean;
+  version: string;
   port = 0;
   pid = 0;
   credentials: Credentials = {};
@@ -186,7 +201,10 @@ class PrivateServer implements NatsServer {
   }
 
   async start(): Promise<void> {
-    if (runningServerPid(this.#paths, this.#program) === undefined) await checkNoHiddenServer(this.#paths);
+    if (runningServerPid(this.#paths, this.#program) === undefined) {
+      await checkNoHiddenServer(this.#paths);
+      checkServerVersion(this.#paths, this.#program, this.version);
+    }
     prepareDirectory(this.#paths);
     const saved = this.#options.maintenance ? undefined : readSavedSettings(this.#paths);
     await this.#stopIncompatible(saved);
@@ -228,6 +246,8 @@ class PrivateServer implements NatsServer {
 
   async restart(): Promise<void> {
     if (this.#isAlive()) await this.stop();
+    // A package manager may have replaced the program.
+    this.version = await natsServerVersion(this.#program);
     await this.start();
   }
 
@@ -271,6 +291,7 @@ class PrivateServer implements NatsServer {
     const fits = !saved || ((saved.host ?? LOOPBACK) === this.#host && usesTrust === wantsTrust);
     const syncs = !this.syncAlways || syncsEachWrite(this.#paths);
     if (fits && syncs && !isMaintenance(this.#paths)) return;
+    checkServerVersion(this.#paths, this.#program, this.version);
     this.pid = pid;
     this.#child = undefined;
     await this.stop();
@@ -311,6 +332,7 @@ class PrivateServer implements NatsServer {
 
   #configureAndSpawn(descriptors: readonly number[]): SpawnedServer {
     const keys = storeKeyEnvironment(this.#paths.directory);
+    recordServerVersion(this.#paths, this.#program, this.version);
     writeConfiguration(this.#paths, {
       encrypted: 'TROUPE_STORE_KEY' in keys,
       maintenance: this.#options.maintenance,

@@ -17,7 +17,7 @@ import {
   storeKey,
 } from '../nats-server/encryption.ts';
 import { serverPaths } from '../nats-server/index.ts';
-import { isServing } from '../nats-server/nats-server.ts';
+import { checkCanOpen, isServing } from '../nats-server/nats-server.ts';
 import { directoryFlag } from '../printed-command.ts';
 import { isAlive } from '../supervision/roles.ts';
 import { type Backup, readBackup, writeBackup } from './backup-file.ts';
@@ -55,7 +55,7 @@ const CHECK_VALID_MS = 10_000;
 
 /**
  * Call before the private server starts; a running server is not checked. Returns warnings.
- * Errors: `SETUP` if the store is damaged, or its key is missing or wrong.
+ * Errors: `SETUP` if the store is damaged, nats-server is too old for it, or its key is missing or wrong.
  */
 export async function prepareStore(store: PrivateStore, options: PrepareOptions = {}): Promise<string[]> {
   const { directory } = store;
@@ -72,6 +72,7 @@ export async function prepareStore(store: PrivateStore, options: PrepareOptions 
       `cannot enable encryption while the cluster runs: run "troupe stop${directoryFlag(dirname(directory))}" first`,
     );
   }
+  await checkCanOpen(directory, store.environment);
   const warnings: string[] = [];
   await removeUnfinishedCopies(store);
   await convertStore(directory);
@@ -113,6 +114,7 @@ export async function restoreStore(
       'SETUP',
       `cluster "${cluster}" is running: run "troupe stop${directoryFlag(dirname(directory))}" first`,
     );
+  await checkCanOpen(directory, store.environment);
   const checkpoint = await readCheckpoint(directory, cluster);
   const revision = Math.max(snapshot.revision, typeof checkpoint === 'object' ? checkpoint.revision : 0);
   await mkdir(directory, { recursive: true, mode: 0o700 });

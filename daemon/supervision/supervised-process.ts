@@ -12,6 +12,7 @@ import { dueOnEitherClock } from '../../messaging/wall-clock.ts';
 import { readMembership } from '../members/list.ts';
 import type { MemberSupervision } from '../members/supervision.ts';
 import { type NatsServer, serverPaths, startNatsServer } from '../nats-server/index.ts';
+import { checkCanOpen } from '../nats-server/nats-server.ts';
 import { type ClusterPlan, type StateDirectory, wantsSync } from '../state/state-directory.ts';
 import { DiskGuard } from '../store/disk-guard.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
@@ -163,6 +164,8 @@ export class SupervisedNatsServer implements SupervisedProcess {
   }
 
   async start(): Promise<void> {
+    // Under systemd, this process can find another program than the command that has checked the store.
+    await checkCanOpen(this.#paths.nats);
     const memberOptions = await this.#member.beforeStart();
     for (const warning of await ensurePrepared(this.#store)) this.#log(`WARNING: ${warning}`);
     const options = {

@@ -1,22 +1,12 @@
 // The files of a local store. All are in one private folder, so the user's directory can hold other files too.
-import {
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, realpathSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { orElse, TroupeError } from '../../schemas/errors.ts';
-import { compareVersions } from '../nats/features.ts';
-import { prepareDirectory, type ServerPaths, serverPaths, writePrivate } from './configuration.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { prepareDirectory, type ServerPaths, serverPaths } from './configuration.ts';
 
 const FOLDER = 'troupe-store';
 /** The first file of a store, which tells it from a user's folder of the same name. */
 const MARKER = '.local-store';
-const VERSION = 'nats-server.version';
 /** The extension of an empty file for each `cluster` name that `serve` has used. */
 const CLUSTER = '.cluster';
 
@@ -62,23 +52,6 @@ export function prepareLocalStore(directory: string, cluster: string | undefined
   create('.gitignore', '*\n');
   if (cluster !== undefined) create(cluster + CLUSTER, '');
   return paths;
-}
-
-/**
- * Call with the lock, before the server starts. A program and a command can find different servers, and an older minor
- * version can misread the files of a newer one. Errors: `SETUP`.
- */
-export function recordServerVersion({ directory }: ServerPaths, program: string, version: string): void {
-  const path = join(directory, VERSION);
-  const needed = orElse('0', () => readFileSync(path, 'utf8').trim());
-  const minor = version.split('.', 2).join('.');
-  if (compareVersions(minor, needed) < 0)
-    throw new TroupeError(
-      'SETUP',
-      `nats-server ${needed} has used ${directory}, and ${program} is ${version}, which could damage it: ` +
-        `set NATS_SERVER to the path of ${needed} or later`,
-    );
-  if (minor !== needed) writePrivate(path, `${minor}\n`);
 }
 
 /** An empty store beside another one would look as if the actors were lost. */

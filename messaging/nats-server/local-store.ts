@@ -16,11 +16,12 @@ import {
   writeConfiguration,
 } from './configuration.ts';
 import { diskGauge } from './disk-space.ts';
-import { isLocalStore, prepareLocalStore, recordServerVersion } from './local-directory.ts';
+import { isLocalStore, prepareLocalStore } from './local-directory.ts';
 import { stopWhenDead } from './local-recovery.ts';
 import { freePort, isPortFree, runningServerPid, sendSignal } from './process.ts';
 import { isLocked, ServerHold, spawnLocked } from './server-lock.ts';
 import { becomesReady } from './spawn.ts';
+import { recordServerVersion } from './store-version.ts';
 import { prepareSync, setSyncAttribute } from './sync-attribute.ts';
 
 const HOST = '127.0.0.1';

@@ -268,12 +268,12 @@ describe('the directory', () => {
     },
   );
 
-  test('is not opened by an older minor version of nats-server', async () => {
+  test('is not opened by a nats-server that is too old for it', async () => {
     await addOnce();
     const [major, minor] = fs.readFileSync(fileOf('nats-server.version'), 'utf8').split('.').map(Number);
     const log = fs.readFileSync(fileOf('nats-server.log'), 'utf8');
     expect(log).toContain(` ${major}.${minor}.`);
-    fs.writeFileSync(fileOf('nats-server.version'), `${major}.${minor! + 1}\n`);
+    fs.writeFileSync(fileOf('nats-server.version'), `${major! + 1}.0\n`);
     await expect(open()).rejects.toMatchObject(setupError('could damage it: set NATS_SERVER'));
     expect(fs.readFileSync(fileOf('nats-server.log'), 'utf8')).toBe(log);
   });
