@@ -29,11 +29,12 @@ import {
   beginErasing,
   readPlan,
   readPlanToErase,
+  type StateDirectory,
   statePaths,
   usesExternalServer,
 } from './state/state-directory.ts';
-import { removeStateFiles } from './state/state-files.ts';
-import { roleProcesses, terminateProcesses } from './supervision/roles.ts';
+import { hasStoreFiles, removeStateFiles } from './state/state-files.ts';
+import { roleProcesses, serverProcesses, terminateProcesses } from './supervision/roles.ts';
 import { removeUnit, stopUnit } from './supervision/systemd-unit.ts';
 import { terminateServers } from './terminate-servers.ts';
 
@@ -159,7 +160,7 @@ export async function takeDown(options: TakeDownOptions): Promise<boolean> {
   const hasVolumes = persistentVolumes(paths.node).length > 0;
   const plan = readPlanToErase(paths);
   const { persistent } = realNodePaths(paths.node);
-  if (!existed && !plan && (keepVolumes || !hasVolumeFolders(persistent))) return false;
+  if (!existed && !plan && !hasRemains(paths, keepVolumes)) return false;
   if (!keepVolumes) await checkCanErase(persistent);
   await beginErasing(paths);
   // A service manager of the user's may have restarted the supervisor while it still had its plan.
@@ -171,6 +172,12 @@ export async function takeDown(options: TakeDownOptions): Promise<boolean> {
   const volumes = relative(paths.directory, persistent);
   await removeStateFiles(paths.directory, plan, keepVolumes && hasVolumes ? [volumes] : []);
   return true;
+}
+
+/** True if `takeDown` has something to erase in a directory without a plan. A restore leaves a store in one. */
+export function hasRemains({ directory, nats, node }: StateDirectory, keepVolumes: boolean): boolean {
+  if (!keepVolumes && hasVolumeFolders(realNodePaths(node).persistent)) return true;
+  return hasStoreFiles(directory) && serverProcesses(nats).length === 0;
 }
 
 function pidsOf(directory: string, roles: readonly string[]): number[] {

@@ -6,7 +6,7 @@ import { basename, dirname, join } from 'node:path';
 import type { Command } from 'commander';
 import { realNodePaths } from '../../actors/node/agent/real/real-paths.ts';
 import { persistentVolumes } from '../../actors/node/agent/real/real-removal.ts';
-import { hasVolumeFolders } from '../../actors/node/drivers/storage/real-locations.ts';
+import { describeVolumes } from '../../actors/node/drivers/storage/real-locations.ts';
 import { DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
 import { membershipPath } from '../../daemon/members/list.ts';
 import { staleNatsContexts } from '../../daemon/nats-context.ts';
@@ -18,9 +18,10 @@ import {
   statePaths,
 } from '../../daemon/state/state-directory.ts';
 import { DEFAULT_BACKUPS, namesIn, REPLACED_STORES, stateFiles } from '../../daemon/state/state-files.ts';
+import { storedCluster } from '../../daemon/store/checkpoint.ts';
 import { streamsOnDisk } from '../../daemon/store/copy.ts';
 import { roleProcesses } from '../../daemon/supervision/roles.ts';
-import { takeDown } from '../../daemon/take-down.ts';
+import { hasRemains, takeDown } from '../../daemon/take-down.ts';
 import { bucketsOf, factStreamOf, imageStreamOf } from '../../messaging/subjects.ts';
 import { orElse } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
@@ -58,7 +59,7 @@ export const command: CommandDefinition<DownFlags> = {
     const { directory } = paths;
     const progress = new Progress(io.stderr, clock);
     const plan = readPlanToErase(paths);
-    const name = plan?.cluster ?? cluster;
+    const name = plan?.cluster ?? (await storedCluster(paths.nats)) ?? cluster;
     const keepData = flags.keepData ?? false;
     const keepVolumes = keepData || flags.volumes !== true;
     const location = directoryFlag(directory, io.env);
@@ -66,7 +67,7 @@ export const command: CommandDefinition<DownFlags> = {
     if (erased) {
       // A damaged disk must not keep a cluster from being erased.
       const streams = orElse([], () => streamsOnDisk(paths.nats).map((stream) => stream.name));
-      const volumes = keepVolumes ? [] : persistentVolumes(paths.node).map((path) => basename(path));
+      const volumes = keepVolumes ? [] : describeVolumes(realNodePaths(paths.node).persistent);
       const advice = `This erases from ${directory}: ${erased}. "troupe stop${location}" keeps the data.`;
       await requireConsent(io, {
         command: 'down',
@@ -94,7 +95,7 @@ export const command: CommandDefinition<DownFlags> = {
 function dataToErase(paths: StateDirectory, plan: ClusterPlan | undefined, keepVolumes: boolean): string[] {
   const volumes = keepVolumes ? undefined : volumeCount(paths);
   const hasCluster = plan !== undefined || roleProcesses(paths.directory).length > 0;
-  if (!hasCluster && (keepVolumes || !hasVolumeFolders(realNodePaths(paths.node).persistent))) return [];
+  if (!hasCluster && !hasRemains(paths, keepVolumes)) return [];
   const data: string[] = [];
   // A restore into an erased directory leaves a store without a plan.
   const managed = orElse([], () => stateFiles(paths.directory, plan).managed);

@@ -30,7 +30,8 @@ const FIND_HOST_PATH_DATA =
 const FIND_STREAMS =
   '[ ! -d "$0" ] || find "$0" -path "*/streams/*/msgs/*.blk" -size +0c | sed "s|/msgs/[^/]*$||; s|.*/||" | uniq';
 const FIND_VOLUMES =
-  '[ ! -d "$0" ] || find "$0" -mindepth 2 -maxdepth 2 -type d ! -name ".*" -printf "%f\\n"';
+  '[ ! -d "$0" ] || find "$0" -mindepth 2 -maxdepth 2 -type d ! -name ".*" -printf "%f\\n" | ' +
+  'while read -r name; do claim=$(cat "$0/claims/$name" 2>/dev/null) && echo "$claim ($name)" || echo "$name"; done';
 
 export function stop(session: Session, line: DockerInvocation): Promise<number> {
   const maxSeconds = parseGracePeriod(line.options.gracePeriod as string | undefined, line.command);

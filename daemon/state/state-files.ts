@@ -40,6 +40,8 @@ export const FIRST_RESTORE = 'nats/first-restore';
 export const REPLACED_STORES = 'replaced-stores';
 /** The folder of the backups that the user has not scheduled. Unlike those in `backups`, they go with the store. */
 export const DEFAULT_BACKUPS = 'default-backups';
+/** Has the pid of the supervisor that takes them. */
+export const DEFAULT_BACKUPS_PID = 'default-backups.pid';
 
 const SUPERVISOR = fileNames(
   PLAN,
@@ -58,6 +60,7 @@ const DEMO = fileNames('mirrors.json registry-*', processFiles('demo'));
 const STORE = fileNames(
   FIRST_RESTORE,
   DEFAULT_BACKUPS,
+  DEFAULT_BACKUPS_PID,
   inside('nats', `nats-server.conf nats-server.pid nats-server.log.* ${processFiles('nats-server')}`),
   inside('nats', 'access.json trust.json issued.json accounts ca.crt ca.key server.crt server.key'),
   inside('nats', 'members.json route.key request.json previous discarded'),
@@ -132,6 +135,17 @@ export function stateFiles(
     unmanaged: entries.filter((path) => !matches(path, patterns)),
   };
 }
+
+/** True if the directory has a store, as after a restore, or those that restores have replaced. It needs no plan. */
+export function hasStoreFiles(directory: string): boolean {
+  const { managed } = stateFiles(directory);
+  return (
+    managed.includes('nats/jetstream') || (managed.includes(REPLACED_STORES) && !hasOwnServer(directory))
+  );
+}
+
+/** A simulated embedded cluster keeps its store in the directory itself, where `troupe down` leaves it. */
+const hasOwnServer = (directory: string): boolean => existsSync(join(directory, 'access.json'));
 
 /** For a cluster whose directory cannot be listed: true if `troupe down --volumes` erases this relative path. */
 export function isClusterFile(path: string): boolean {

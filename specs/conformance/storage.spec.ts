@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { detachLoopDevicesBelow } from '../../actors/node/drivers/storage/real-images.ts';
+import { describeVolumes } from '../../actors/node/drivers/storage/real-locations.ts';
 import { LOCAL_PATH, LOOP, type NodeVolume } from '../../actors/node/ports/storage.ts';
 import type { VolumeSource } from '../../schemas/protocols/volume.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
@@ -444,5 +445,30 @@ describeReal('on the machine', () => {
       'mount failed: mount.nfs: No such device; this machine has no NFS client: it needs nfs-common and kernel NFS support',
     );
     await side.storage.unstage(exported);
+  });
+});
+
+describeReal('the claim of a local volume', () => {
+  test('is recorded when it is provisioned and when it is staged, and goes with the volume', async () => {
+    const { storage, close } = await sides.real!();
+    await using _side = { [Symbol.asyncDispose]: close };
+    const request = {
+      name: 'pvc-1',
+      provisioner: LOCAL_PATH,
+      parameters: {},
+      sizeBytes: MIB,
+      accessModes: ['ReadWriteOnce'],
+      volumeMode: 'Filesystem' as const,
+    };
+    const answer = await storage.provision({ ...request, claim: { namespace: 'shop', name: 'data' } });
+    const { source } = answer as { source: VolumeSource };
+    const directory = dirname(dirname(source.local!.path as string));
+    expect(describeVolumes(directory)).toEqual(['shop/data (pvc-1)']);
+    const volume = volumeOf('pvc-1', source, { claim: 'shop/other' });
+    await storage.stage(volume);
+    expect(describeVolumes(directory)).toEqual(['shop/other (pvc-1)']);
+    await storage.unstage(volume);
+    await storage.unprovision({ ...request, source });
+    expect(await readdir(join(directory, 'claims'))).toEqual([]);
   });
 });

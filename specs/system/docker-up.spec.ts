@@ -255,7 +255,7 @@ describe('with Docker', () => {
 
   test('down keeps persistent volumes unless told otherwise, and removes nothing of the user', async () => {
     expect(await failure('troupe down --volumes')).toMatch(
-      /"ORDERS"\nPersistent volumes to erase: "pvc-.*pass --yes/s,
+      /"ORDERS"\nPersistent volumes to erase: "default\/\S+ \(pvc-.*pass --yes/s,
     );
     const output = await user.run(`touch ${STATE}/notes; troupe down --yes 2>&1`);
     expect(output).toMatch(/kept 1 persistent volume .*erase with "troupe down --volumes"/);

@@ -39,6 +39,8 @@ export const TOKENS_ATTRIBUTE = 'csi.storage.k8s.io/serviceAccount.tokens';
 export interface NodeVolume {
   readonly name: string;
   readonly source: VolumeSource;
+  /** `NAMESPACE/NAME` of the claim that it is bound to. */
+  readonly claim?: string;
   /** Pods get the raw block device instead of a file system. */
   readonly isBlock: boolean;
   readonly mountOptions: readonly string[];

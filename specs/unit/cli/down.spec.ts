@@ -1,6 +1,7 @@
 // Which files `stop` and `down` remove from a state directory, and which directories `up` and `join` reject.
 import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
+import { recordClaim } from '../../../actors/node/drivers/storage/real-locations.ts';
 import { run } from '../../../cli/run.ts';
 import type { CliWorld } from '../../../cli/session.ts';
 import { saveNatsContext } from '../../../daemon/nats-context.ts';
@@ -180,22 +181,33 @@ test('down names the streams and volumes first, and without a terminal needs --y
   expect(files()).toEqual(['backups/b.backup']);
 });
 
-test('down --volumes names a restored store that has never been started', async () => {
-  write(
-    'nats/trust.json',
-    'nats/jetstream/jetstream/A/streams/ORDERS/msgs/1.blk',
-    'replaced-stores/a.backup',
-  );
-  write(VOLUME);
-  const before = files();
-  expect(await troupe('down')).not.toContain('erased');
-  expect(await troupe('down --volumes --grace-period 0')).toMatch(
-    /the store with all objects, the stores that restores have replaced.*"ORDERS".*pass --yes.*exit 1$/s,
-  );
-  expect(files()).toEqual(before);
-  await troupe('down --volumes --yes');
+test('down --volumes names the claim of each volume', async () => {
+  writePlan();
+  write(VOLUME, 'node/persistent/loop/pvc-2');
+  recordClaim(join(directory, 'node/persistent'), 'pvc-1', 'shop/data');
+  await troupe('down');
+  expect(await troupe('down --volumes')).toContain('volumes to erase: "pvc-2", "shop/data (pvc-1)"\n');
   expect(fs.existsSync(directory)).toBe(false);
 });
+
+test.each(['down', 'down --volumes'])(
+  '%s names and erases a restored store that has never been started',
+  async (line) => {
+    write(
+      'nats/trust.json',
+      'nats/jetstream/jetstream/A/streams/ORDERS/msgs/1.blk',
+      'replaced-stores/a.backup',
+    );
+    write(VOLUME);
+    const before = files();
+    expect(await troupe(`${line} --grace-period 0`)).toMatch(
+      /the store with all objects, the stores that restores have replaced.*"ORDERS".*pass --yes.*exit 1$/s,
+    );
+    expect(files()).toEqual(before);
+    expect(await troupe(`${line} --yes`)).toContain('is down');
+    expect(fs.existsSync(directory) ? files() : []).toEqual(line === 'down' ? [VOLUME] : []);
+  },
+);
 
 test.each([
   ['down', 'n\n', true, 1],

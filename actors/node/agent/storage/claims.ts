@@ -45,6 +45,7 @@ export function nodeVolumeOf(name: string, object: PersistentVolume | undefined)
   return {
     name,
     source,
+    ...(spec.claimRef && { claim: `${spec.claimRef.namespace}/${spec.claimRef.name}` }),
     isBlock: spec.volumeMode === 'Block',
     mountOptions: spec.mountOptions ?? [],
     accessModes: spec.accessModes ?? [],

@@ -2,10 +2,11 @@
 // or a link to its data in the directory of `--volume-directory`. Only these entries are ever deleted, so a volume
 // stays where it was created, and the user's other files in that directory are never touched.
 import { randomUUID } from 'node:crypto';
-import { existsSync, lstatSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { existsSync, lstatSync, mkdirSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { readFile, rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { writeDurablySync } from '../../../../messaging/nats-server/durable-file.ts';
+import { orElse } from '../../../../schemas/errors.ts';
 import { LOOP } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import { checkPath } from '../files/paths.ts';
@@ -159,6 +160,28 @@ export function provisionedVolumes(directory: string): string[] {
   return entriesIn(directory)
     .filter((entry) => !basename(entry).startsWith('.'))
     .map(dataOf);
+}
+
+/** The file with `NAMESPACE/NAME` of the volume's claim. It outlasts the store, as the volume does. */
+export const claimRecordOf = (directory: string, name: string): string => join(directory, 'claims', name);
+
+/** Does nothing for a volume that was not provisioned here. A full disk must not keep a volume from its pod. */
+export function recordClaim(directory: string, name: string, claim: string): void {
+  const path = claimRecordOf(directory, name);
+  if (!FOLDERS.some((folder) => existsSync(join(directory, folder, name)))) return;
+  if (orElse('', () => readFileSync(path, 'utf8')) === claim) return;
+  orElse(undefined, () => {
+    mkdirSync(dirname(path), { recursive: true, mode: PRIVATE_MODE });
+    writeDurablySync(path, claim);
+  });
+}
+
+/** Such as `shop/data (pvc-1)`, or only the volume's name if no claim is recorded. */
+export function describeVolumes(directory: string): string[] {
+  return provisionedVolumes(directory).map((path) => {
+    const name = basename(path);
+    return orElse(name, () => `${readFileSync(claimRecordOf(directory, name), 'utf8')} (${name})`);
+  });
 }
 
 /** The path to which a volume is renamed while it is deleted. */

@@ -53,6 +53,7 @@ import { isSupported, nfsKind, pathKind, removeIfEmpty, type VolumeKind } from '
 import {
   checkIsOwn,
   checkReachable,
+  claimRecordOf,
   dataOf,
   ensureDataFolder,
   entryOf,
@@ -60,6 +61,7 @@ import {
   isForeignVolume,
   PRIVATE_MODE,
   placeVolume,
+  recordClaim,
   removeWorkFolders,
   syncNewVolume,
   trashOf,
@@ -169,6 +171,13 @@ class RealStorage implements InternalStorage {
 
   async provision(request: Provision): Promise<ProvisionAnswer> {
     if (this.isCsiProvisioner(request)) return this.csi.provision(request);
+    const answer = await this.provisionLocal(request);
+    const { name, claim } = request;
+    if (claim) recordClaim(this.directory, name, `${claim.namespace}/${claim.name}`);
+    return answer;
+  }
+
+  private async provisionLocal(request: Provision): Promise<ProvisionAnswer> {
     const entry = entryOf(this.directory, request);
     const { provisioner, sizeBytes } = request;
     checkProvisionRequest(request);
@@ -224,7 +233,7 @@ class RealStorage implements InternalStorage {
     });
     await removeUnmounted(trashPath);
     await removeUnmounted(path);
-    await rm(entry, { force: true });
+    for (const one of [claimRecordOf(this.directory, request.name), entry]) await rm(one, { force: true });
   }
 
   async expand(request: Expand, usedAt?: string): Promise<ExpandAnswer> {
@@ -277,6 +286,8 @@ class RealStorage implements InternalStorage {
   async stage(volume: NodeVolume): Promise<void> {
     const path = volume.source.local?.path;
     if (typeof path === 'string') await checkIsOwn(this.directory, path);
+    // A retained volume can be bound to another claim.
+    if (typeof path === 'string' && volume.claim) recordClaim(this.directory, basename(path), volume.claim);
     const isOwnImage =
       typeof path === 'string' && path === dataOf(join(this.directory, 'loop', basename(path)));
     if (isOwnImage && (await userPaths.isPresent(path))) await reallocateDiskSpace(path);
