@@ -1,6 +1,6 @@
 // Checks that scheduled backups are being taken and uploaded, and lists those that this machine does not delete, and
 // the streams that are in none.
-import { existsSync, statSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { type Check, ok, warning } from '../../daemon/checks/check.ts';
 import { loadContext } from '../../daemon/context.ts';
@@ -11,7 +11,7 @@ import {
   type StateDirectory,
   statePaths,
 } from '../../daemon/state/state-directory.ts';
-import { DEFAULT_BACKUPS, namesIn } from '../../daemon/state/state-files.ts';
+import { DEFAULT_BACKUPS, DEFAULT_BACKUPS_PID, namesIn } from '../../daemon/state/state-files.ts';
 import { BackupAccounts } from '../../daemon/store/backup-accounts.ts';
 import {
   type BackupSeries,
@@ -25,8 +25,10 @@ import {
 import { readOwnUploads } from '../../daemon/store/repository/own-uploads.ts';
 import { readUploadStatus } from '../../daemon/store/repository/scheduled-uploads.ts';
 import { streamList } from '../../daemon/store/saved-stream.ts';
+import { roleProcesses } from '../../daemon/supervision/roles.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { isWrittenBy } from '../../schemas/backup-expiry.ts';
+import { orElse } from '../../schemas/errors.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 import { timestamp } from '../../schemas/time.ts';
 
@@ -64,6 +66,14 @@ function checkFormerDefault(directory: string): Check[] {
 }
 
 async function checkDefault(series: BackupSeries, paths: StateDirectory, now: number): Promise<Check> {
+  const supervisor = roleProcesses(paths.directory).find(({ role }) => role === 'up');
+  const scheduler = orElse(0, () => Number(readFileSync(join(paths.directory, DEFAULT_BACKUPS_PID), 'utf8')));
+  if (supervisor && supervisor.pid !== scheduler)
+    return warning(
+      'backups',
+      'none are taken, because an earlier release of Troupe still runs the cluster',
+      'restart the cluster to complete the upgrade',
+    );
   const check = await checkLatest(series, paths.log('up'), now);
   // Each start writes the plan.
   const hasJustStarted = now < statSync(paths.plan).mtimeMs + GRACE_MS;

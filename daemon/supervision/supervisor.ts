@@ -2,6 +2,7 @@
 // makes no decisions about actors or pods. It can be killed at any time, and the next supervisor adopts the processes
 // that are still running.
 
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { protectFromOomKiller } from '../../actors/node/drivers/runtime/oom-score.ts';
 import type { Clock } from '../../messaging/ports.ts';
@@ -12,7 +13,7 @@ import { prepareTrust, serverPaths } from '../nats-server/index.ts';
 import type { Output } from '../reporting.ts';
 import { lockDirectory } from '../state/directory-lock.ts';
 import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from '../state/state-directory.ts';
-import { checkIsNotErasing } from '../state/state-files.ts';
+import { checkIsNotErasing, DEFAULT_BACKUPS_PID } from '../state/state-files.ts';
 import {
   backUpInChildProcess,
   backupSeries,
@@ -41,7 +42,16 @@ export async function supervise(options: SupervisorOptions): Promise<void> {
     saveContexts: (servers) => saveContexts(paths, plan, servers),
   });
   const signal = AbortSignal.any([options.signal, member.removed]);
+  await using _mark = await markDefaultBackups(options);
   await superviseProcesses({ ...options, signal }, member).finally(() => member.finish());
+}
+
+// COMPAT(0.11.0): its supervisor takes none with the same plan, and `troupe doctor` must tell the two apart.
+async function markDefaultBackups({ paths, plan, log }: SupervisorOptions): Promise<AsyncDisposable> {
+  const path = join(paths.directory, DEFAULT_BACKUPS_PID);
+  if (backupSeries(paths, plan)?.isDefault)
+    await writeFile(path, `${process.pid}\n`, { mode: 0o600 }).catch((error: Error) => log(error.message));
+  return { [Symbol.asyncDispose]: () => rm(path, { force: true }) };
 }
 
 async function superviseProcesses(options: SupervisorOptions, member: MemberSupervision): Promise<void> {

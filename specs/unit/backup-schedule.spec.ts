@@ -1,5 +1,6 @@
 // When scheduled backups are taken, which files are deleted, and what `troupe doctor` says about them.
 import childProcess from 'node:child_process';
+import { once } from 'node:events';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
@@ -258,6 +259,27 @@ describe('the default schedule', () => {
       expect(backupSeries(paths, { ...unscheduled, ...settings } as ClusterPlan)).toBeUndefined();
     },
   );
+
+  test('doctor does not claim it for a running supervisor that takes no such backups', async () => {
+    writePlan(paths, unscheduled);
+    const main = join(paths.directory, 'main.js');
+    fs.writeFileSync(main, 'process.stdin.resume()');
+    const args = [main, 'up', '--directory', paths.directory, '--supervise'];
+    const supervisor = childProcess.spawn(process.execPath, args);
+    try {
+      await once(supervisor, 'spawn');
+      const checks = () => backupChecks(paths.directory, Date.now());
+      expect(await checks()).toMatchObject([
+        { verdict: 'warning', found: expect.stringMatching(/^none are taken.*earlier release/) },
+      ]);
+      fs.writeFileSync(`${folder()}.pid`, `${supervisor.pid}\n`);
+      expect(await checks()).toMatchObject([
+        { verdict: 'ok', found: expect.stringContaining('every 12 hours') },
+      ]);
+    } finally {
+      supervisor.kill();
+    }
+  });
 
   test('doctor names its files once the user has chosen another schedule', async () => {
     await run(0, 1, { series: backupSeries(paths, unscheduled)! });
