@@ -124,6 +124,7 @@ const ADAPTERS = [
   'actors/node/agent/real/',
   'lab/explore/types/',
   'lab/explore/report-files.ts',
+  'lab/reports/files.ts',
   'lab/explore/samples-file.ts',
   'lab/registry/',
   'lab/machines/',
