@@ -8,7 +8,7 @@ import type { PatchVerb, Verb } from './history.ts';
 /** Selects the objects of the workload. */
 export const LABEL = 'lab.troupe.dev/history';
 
-/** The name of the objects whose tombstones the workload compacts. A caller's own request ID would keep one for a day. */
+/** The objects whose tombstones the workload compacts. A caller's own request ID would keep one for a day. */
 export const RETIRED = 'retired';
 
 export const PATCH_TYPES: Readonly<Record<PatchVerb, string>> = {
