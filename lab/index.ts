@@ -6,6 +6,7 @@ export type {
   PodState,
   Recording,
   ReplayFile,
+  RunProblem,
   RunResult,
   RunTimeline,
   Seed,
@@ -59,6 +60,8 @@ export type { OperatorDifference } from './operator/expectation.ts';
 export type { OperatorFaultType } from './operator/faults.ts';
 export type { OperatorManifests, OperatorStep, OperatorTestOptions } from './operator/options.ts';
 export { type OperatorReport, type OperatorRunResult, testOperator } from './operator/test-operator.ts';
+export { TestError } from './reports/test-error.ts';
+export type { Judgement, Verdict } from './reports/verdict.ts';
 export { defaultScenario, parseScenario } from './scenarios/parse.ts';
 export type { Scenario } from './scenarios/scenario.ts';
 export type { ScenarioSpec } from './scenarios/spec.ts';

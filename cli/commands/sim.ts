@@ -4,13 +4,14 @@ import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { POINT_FORMS } from '../point-in-time.ts';
 import { type CheckFlags, check, declareCheck } from '../sim/check.ts';
+import { declareVerdictFlags, prepareDelivery } from '../sim/deliver.ts';
 import { declareExplore, type ExploreFlags, runExplore } from '../sim/explore.ts';
 import { declareInputs, declareModulesAndReport, ERROR_EXIT_CODE } from '../sim/flags.ts';
 import { declareNats, type NatsFlags, runNats } from '../sim/nats.ts';
 import { declareOperator, type OperatorFlags, runOperator } from '../sim/operator.ts';
-import { deliverReport, prepareOutput } from '../sim/output.ts';
 import { replayFile } from '../sim/replay.ts';
 import { DEFAULT_SEEDS, runSeeds, type SimFlags } from '../sim/run-seeds.ts';
+import { deliverScenario } from '../sim/scenario-report.ts';
 
 const EXAMPLES = `
 Examples:
@@ -42,8 +43,8 @@ function declare(sim: Command): void {
     .option('--as-of <point>', `copy the cluster as it was at ${POINT_FORMS}`);
   const replay = sim.command('replay').description('Repeat a recorded run exactly').argument('<file>');
   for (const verb of [run, replay]) {
-    declareModulesAndReport(verb)
-      .option('-o, --output <format>', 'output format: json or junit')
+    declareModulesAndReport(declareVerdictFlags(verb))
+      .option('-o, --output <format>', 'output format: json, junit or html')
       .addHelpText('after', EXAMPLES);
   }
 }
@@ -60,9 +61,9 @@ export const command: CommandDefinition<SimFlags & CheckFlags & NatsFlags & Oper
       const problem = verb === undefined ? 'a command is required' : `unknown command "${verb}"`;
       throw new UsageError(`${problem}: use check, explore, nats, operator, run or replay`, 'sim', { verb });
     }
-    await prepareOutput(flags);
-    const report =
+    await prepareDelivery(flags);
+    const outcome =
       verb === 'run' ? await runSeeds(session, flags) : await replayFile(session, paths[0]!, flags);
-    return deliverReport(session, report, flags);
+    return deliverScenario(session, outcome, flags);
   },
 };

@@ -3,7 +3,6 @@
 import { timeLabel } from '../../dashboard/timeline/axis.ts';
 import { definitionsFor } from '../../lab/engine/request-outcomes.ts';
 import type { RunResult } from '../../lab/engine/result.ts';
-import { lastExecMs, uncheckedSteps } from '../../lab/engine/unchecked.ts';
 import { requireCompleteLab } from '../../lab/machines/completeness.ts';
 import { createLab } from '../../lab/machines/creation.ts';
 import { updateImages } from '../../lab/machines/image-updates.ts';
@@ -22,15 +21,16 @@ import {
 import { MachineWorld } from '../../lab/machines/scenario/machine-world.ts';
 import { checkMachineSupport } from '../../lab/machines/scenario/support.ts';
 import { usedLabImages } from '../../lab/machines/used-images.ts';
-import { singleRunReport, strictReport } from '../../lab/reports/build.ts';
+import { singleRunOutcome } from '../../lab/reports/build.ts';
 import { appliedObjects } from '../../lab/scenarios/scenario.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { UsageError } from '../errors.ts';
 import { printableLine } from '../print/printable.ts';
 import type { Session } from '../session.ts';
+import { prepareDelivery } from '../sim/deliver.ts';
 import { firstSeed, type RunFlags } from '../sim/flags.ts';
 import { type Inputs, readInputs } from '../sim/inputs.ts';
-import { deliverReport, prepareOutput } from '../sim/output.ts';
+import { deliverScenario } from '../sim/scenario-report.ts';
 import { moduleLoader, requireOwn, type UserCode } from '../sim/user-modules.ts';
 import { Progress } from '../up/progress.ts';
 import { checkSameTopology, type LabFlags, parseLabImages, parseLabTopology } from './flags.ts';
@@ -49,7 +49,7 @@ export async function runLabScenario(session: Session, names: string[], flags: F
   const startedAt = session.clock.monotonic();
   const inputs = await readInputs(session, { ...flags, world: 'machines' });
   const { scenario } = inputs;
-  await prepareOutput(flags);
+  await prepareDelivery(flags);
   const warnings = [...inputs.warnings];
   if (scenario.images.length > 0) warnings.push('spec.images has no effect, because the containers are real');
   const code = moduleLoader(flags.module ?? [])();
@@ -57,14 +57,8 @@ export async function runLabScenario(session: Session, names: string[], flags: F
     throw inputs.explain(error);
   });
   const elapsedMs = session.clock.monotonic() - startedAt;
-  const isUnchecked = scenario.invariants.length + code.invariants.length === 0 && !endsWithExec(result);
-  const report = singleRunReport(result, { scenario, isUnchecked, world: 'machines', elapsedMs, warnings });
-  return deliverReport(session, flags.strict ? strictReport(report) : report, flags);
-}
-
-function endsWithExec({ steps }: RunResult): boolean {
-  const checkedAtMs = lastExecMs(steps);
-  return checkedAtMs >= 0 && uncheckedSteps(steps, checkedAtMs).length === 0;
+  const heading = { scenario, world: 'machines', elapsedMs, warnings } as const;
+  return deliverScenario(session, singleRunOutcome(result, heading, flags), flags);
 }
 
 /** An archive replaces the default of --image, but a check beside the user's program often runs in busybox. */

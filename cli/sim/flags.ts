@@ -5,8 +5,9 @@ import { parseDuration } from '../../schemas/time.ts';
 import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import type { FileOptions } from '../manifests.ts';
+import { EXIT_CODES_HELP, type ReportFlags } from './deliver.ts';
 
-/** Exit code 1 means that an invariant was violated. */
+/** The exit codes 1 and 3 are verdicts. */
 export const ERROR_EXIT_CODE = 2;
 export const MAX_WORKERS = 256;
 
@@ -16,13 +17,11 @@ export interface ChartFlags {
   readonly release?: string;
 }
 
-export interface RunFlags extends FileOptions, ChartFlags {
+export interface RunFlags extends FileOptions, ChartFlags, ReportFlags {
   readonly scenario?: string;
   readonly profile?: string;
   readonly seed?: string;
   readonly module?: string[];
-  readonly report?: string;
-  readonly output?: string;
 }
 
 export function declareChartFlags(command: Command): Command {
@@ -52,10 +51,7 @@ export function declareModulesAndReport(command: Command): Command {
       collectRepeated,
     )
     .option('--report <directory>', 'write HTML, JSON and JUnit reports to this directory')
-    .addHelpText(
-      'after',
-      '\nExit codes: 0 if all checks pass, 1 if one fails, 2 for invalid input or another error.',
-    );
+    .addHelpText('after', `\n${EXIT_CODES_HELP}`);
 }
 
 export function integerFlag(

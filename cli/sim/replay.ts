@@ -1,8 +1,9 @@
 // `troupe sim replay`: repeats the run in a replay file and compares its trace with the recorded one.
 import { readFile } from 'node:fs/promises';
 import type { ReplayFile, SimResult } from '../../lab/engine/result.ts';
-import { singleRunReport } from '../../lab/reports/build.ts';
+import { singleRunOutcome } from '../../lab/reports/build.ts';
 import type { Report } from '../../lab/reports/report.ts';
+import type { Outcome } from '../../lab/reports/test-error.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
@@ -10,12 +11,16 @@ import { Progress } from '../up/progress.ts';
 import type { RunFlags } from './flags.ts';
 import { WorkerPool } from './worker-pool.ts';
 
-export async function replayFile(session: Session, path: string, flags: RunFlags): Promise<Report> {
+export async function replayFile(session: Session, path: string, flags: RunFlags): Promise<Outcome<Report>> {
   const startedAt = session.clock.monotonic();
   const { file, result } = await repeatRun(session, path, flags);
   if (!result.divergence) session.warn('The trace matches the recording.');
   const elapsedMs = session.clock.monotonic() - startedAt;
-  return singleRunReport(result, { scenario: file.scenario, world: 'simulation', elapsedMs, warnings: [] });
+  return singleRunOutcome(
+    result,
+    { scenario: file.scenario, world: 'simulation', elapsedMs, warnings: [] },
+    flags,
+  );
 }
 
 export async function repeatRun(

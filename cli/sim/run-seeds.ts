@@ -6,8 +6,9 @@ import { shellWord } from '../../daemon/printed-command.ts';
 import type { SimResult } from '../../lab/engine/result.ts';
 import { groupFailures } from '../../lab/engine/summary.ts';
 import { type Fork, forkCluster } from '../../lab/fork/fork.ts';
-import { buildReport, type RunSummary, summaryOf } from '../../lab/reports/build.ts';
+import { type RunSummary, scenarioOutcome, summaryOf } from '../../lab/reports/build.ts';
 import { type FailureReport, hasFailed, pluralize, type Report } from '../../lab/reports/report.ts';
+import type { Outcome } from '../../lab/reports/test-error.ts';
 import { UsageError } from '../errors.ts';
 import { parsePointFlag } from '../point-in-time.ts';
 import type { Session } from '../session.ts';
@@ -30,7 +31,7 @@ export interface SimFlags extends RunFlags {
   readonly asOf?: string;
 }
 
-export async function runSeeds(session: Session, flags: SimFlags): Promise<Report> {
+export async function runSeeds(session: Session, flags: SimFlags): Promise<Outcome<Report>> {
   const { io, clock } = session;
   const startedAt = clock.monotonic();
   const first = firstSeed(flags);
@@ -77,15 +78,18 @@ export async function runSeeds(session: Session, flags: SimFlags): Promise<Repor
       return { seeds: group.seeds, example, removedFaults, repeat };
     });
     const elapsedMs = clock.monotonic() - startedAt;
-    return buildReport({
-      scenario,
-      world: 'simulation',
-      elapsedMs,
-      runs,
-      failures,
-      passingExample: examples.get(''),
-      warnings,
-    });
+    return scenarioOutcome(
+      {
+        scenario,
+        world: 'simulation',
+        elapsedMs,
+        runs,
+        failures,
+        passingExample: examples.get(''),
+        warnings,
+      },
+      flags,
+    );
   } catch (error) {
     throw explain(error);
   } finally {

@@ -17,6 +17,7 @@ import type { Injection, StepWorld } from './world.ts';
 const POLL_MS = 1_000;
 /** Consecutive polls that must find no problem, since a controller may be about to act. */
 const STABLE_POLLS = 2;
+const UNFINISHED = 'did not finish within spec.duration. Raise that, or start the step earlier';
 
 export interface AwaitedStepsOptions {
   readonly world: StepWorld;
@@ -24,7 +25,7 @@ export interface AwaitedStepsOptions {
   readonly signal: AbortSignal;
   readonly durationMs: number;
   readonly elapsedMs: () => number;
-  readonly warnings: Set<string>;
+  readonly onGap: (step: AwaitedStep, text: string) => void;
   /** Why the cluster, or the object with the label `root`, has not converged. */
   readonly problemOf?: (root?: string) => Problem | undefined;
   readonly onTimeout?: (violation: Violation) => void;
@@ -82,8 +83,7 @@ export class AwaitedSteps {
     const { world, signal } = this.#options;
     for (const [index, host] of world.hosts.entries()) {
       if (index > 0) await world.clock.sleep(step.intervalMs, signal);
-      if (signal.aborted)
-        return void this.#options.warnings.add(`deploy (${step.id}) did not finish within spec.duration`);
+      if (signal.aborted) return this.#options.onGap(step, UNFINISHED);
       hit(host);
       if (!(await this.#waitFor(step, world.deploy!(host, step.release)))) return;
     }
@@ -110,13 +110,13 @@ export class AwaitedSteps {
 
   /** Resolves to false if the step timed out or the fault phase ended. */
   async #waitFor(step: AwaitedStep, findProblem: () => Problem | undefined): Promise<boolean> {
-    const { world, signal, durationMs, elapsedMs, warnings, onTimeout } = this.#options;
+    const { world, signal, durationMs, elapsedMs, onGap, onTimeout } = this.#options;
     const sinceMs = Math.round(elapsedMs());
     for (let stable = 0; stable < STABLE_POLLS; ) {
       await world.clock.sleep(POLL_MS, signal);
       const atMs = Math.round(elapsedMs());
       if (signal.aborted) {
-        if (atMs >= durationMs) warnings.add(`${step.type} (${step.id}) did not finish within spec.duration`);
+        if (atMs >= durationMs) onGap(step, UNFINISHED);
         return false;
       }
       const problem = findProblem();

@@ -9,6 +9,8 @@ export interface Problem {
   /** Labels of the objects involved. */
   readonly related: readonly string[];
   readonly details?: ViolationDetails;
+  /** What the option `accept` calls it. */
+  readonly name?: string;
 }
 
 export interface Check {

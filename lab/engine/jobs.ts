@@ -3,6 +3,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 import type { InvariantSpec } from '../scenarios/scenario.ts';
 import type { Check, Problem } from './check.ts';
 import { hasCondition, isKind, type KindsByName, labelOf, type ObjectIndex, pathOf } from './objects.ts';
+import type { RunProblem } from './result.ts';
 
 type Job = KindsByName['Job'];
 
@@ -51,17 +52,21 @@ export class JobWatch {
     };
   }
 
-  /** For a run that passed: one warning for each Job that did not succeed in it. */
-  warnings(): string[] {
-    const failed = this.failures.map(
-      ({ message }) => `${message}. To fail the run, add the invariant jobs-succeed`,
-    );
-    const undecided = [...new Set([...this.#jobs(), ...this.#unfinished.values()])].flatMap((job) => {
-      if (this.#earlier.has(job.metadata.uid))
-        return `${labelOf(job)} had ended before the run, so it did not run again`;
-      return hasEnded(job) ? [] : `${labelOf(job)} did not finish, so its result is unknown`;
+  /** The failed Jobs, for a run that does not check `jobs-succeed`. */
+  findings(): RunProblem[] {
+    return this.failures.map(({ message, name }) => ({ type: 'jobs-succeed', message, name }));
+  }
+
+  /** The Jobs that have no result from this run. */
+  gaps(): RunProblem[] {
+    return [...new Set([...this.#jobs(), ...this.#unfinished.values()])].flatMap((job) => {
+      const isEarlier = this.#earlier.has(job.metadata.uid);
+      if (!isEarlier && hasEnded(job)) return [];
+      const text = isEarlier
+        ? 'had ended before the run, so it did not run again. Delete it first'
+        : 'did not finish, so its result is unknown. Give it more time';
+      return { type: 'unfinished', name: `unfinished:${pathOf(job)}`, message: `${labelOf(job)} ${text}` };
     });
-    return [...failed, ...undecided];
   }
 
   #jobs(): Job[] {
@@ -77,8 +82,13 @@ export class JobWatch {
     if (!failed || this.#earlier.has(job.metadata.uid) || this.#failures.has(subject)) return;
     const pods = this.#objects.list('Pod').filter((pod) => this.#objects.controllersOf(pod).includes(job));
     const message = `${subject} failed: ${failed.message ?? failed.reason}`;
-    this.#failures.set(subject, { subject, message, related: [subject, ...pods.map(labelOf)] });
+    const related = [subject, ...pods.map(labelOf)];
+    this.#failures.set(subject, { subject, message, related, name: nameOf(job) });
   }
+}
+
+function nameOf(job: Job): string {
+  return `job:${pathOf(job)}`;
 }
 
 function hasEnded(job: Job): boolean {

@@ -1,8 +1,14 @@
-// Explains the scripted steps that had no effect. A run that passes has not tested what such a step was written for.
+// Explains the faults and steps that had no effect. A run has not tested what such a step was written for.
 import type { StreamDelivery } from '../../messaging/simulated-invocation.ts';
-import { flattenSteps, type Scenario } from '../scenarios/scenario.ts';
+import {
+  type FaultStep,
+  flattenSteps,
+  type Scenario,
+  type Step,
+  type WorldName,
+} from '../scenarios/scenario.ts';
 import { isFault } from './plan.ts';
-import type { RunResult, StepResult } from './result.ts';
+import type { RunProblem, RunResult, StepResult } from './result.ts';
 
 /** What a step reports while it runs. */
 export interface StepOutcome {
@@ -36,40 +42,59 @@ export class StreamDeliveries {
   }
 }
 
-/** Only runs that passed count, since a violation ends a run before its remaining steps. */
-export function noEffectWarnings(
+/** A gap of one step. Its name is the type of the gap, and the name or path of the step. */
+export function stepGap(type: string, step: Pick<Step, 'id' | 'type' | 'name'>, text: string): RunProblem {
+  const label = step.name ?? step.id;
+  return { type, name: `${type}:${label}`, message: `${step.type} (${label}) ${text}` };
+}
+
+/**
+ * Runs with a violation do not count, since it ends a run before the remaining steps. A step that no run drew, or that
+ * a replay leaves out, is no gap.
+ */
+export function stepGaps(
   scenario: Scenario,
   runs: readonly Pick<RunResult, 'steps' | 'violation'>[],
-): string[] {
-  const passed = runs.filter(({ violation }) => !violation);
-  const scripted = flattenSteps(scenario.steps).filter(
-    (step) => !('steps' in step || isFault(step) || step.type === 'wait'),
-  );
-  return scripted.flatMap(({ id, type, name }) => {
-    const title = `${type} (${name ?? id}) had no effect`;
-    const byRun = passed
-      .map(({ steps }) => steps.filter(({ stepId }) => stepId === id))
+  world: WorldName,
+): RunProblem[] {
+  return flattenSteps(scenario.steps).flatMap((step) => {
+    const drawsOf = ({ steps }: (typeof runs)[number]): StepResult[] =>
+      steps.filter(({ stepId }) => stepId === step.id);
+    const byRun = runs
+      .filter(({ violation }) => !violation)
+      .map(drawsOf)
       .filter(({ length }) => length > 0);
-    // A single run can be a replay, which leaves steps out.
-    if (byRun.length === 0)
-      return runs.length > 1 && passed.length === runs.length ? `${title}: no seed drew it` : [];
-    const missed = byRun.filter((draws) => draws.every(({ noEffect }) => noEffect));
-    const first = missed[0]?.[0];
-    if (!first) return [];
-    if (missed.length === byRun.length) return `${title}: ${first.noEffect}`;
-    // A `random` group is meant to draw steps in orders that do not fit.
-    return first.id === id ? `${title} in ${missed.length} of ${byRun.length} seeds: ${first.noEffect}` : [];
+    if (byRun.length === 0) return [];
+    if (!isFault(step)) return noEffectGap(step, byRun) ?? [];
+    if (runs.flatMap(drawsOf).every(({ hits }) => hits === 0)) return noHitGap(step, byRun.flat());
+    return (world === 'machines' && shortfallGap(step, byRun.flat())) || [];
   });
 }
 
-/** One warning for each fault that has hit, but has found fewer targets than its `count`. */
-export function shortfallWarnings({ steps }: Scenario, results: readonly StepResult[]): string[] {
-  return flattenSteps(steps).flatMap((step) => {
-    if (!isFault(step) || !('target' in step) || typeof step.count !== 'number') return [];
-    const { type, id, count } = step;
-    const short = results.find(
-      ({ stepId, hits, spans }) => stepId === id && hits > 0 && spans.length < count,
-    );
-    return short ? `${type} (${id}) found only ${short.spans.length} of its ${count} targets` : [];
-  });
+function noEffectGap(step: Step, byRun: readonly StepResult[][]): RunProblem | undefined {
+  const missed = byRun.filter((draws) => draws.every(({ noEffect }) => noEffect));
+  const first = missed[0]?.[0];
+  const isAlways = missed.length === byRun.length;
+  // A `random` group is meant to draw steps in orders that do not fit.
+  if (!first || (!isAlways && first.id !== step.id)) return undefined;
+  const seeds = isAlways ? '' : ` in ${missed.length} of ${byRun.length} seeds`;
+  return stepGap('no-effect', step, `had no effect${seeds}: ${first.noEffect}. Change the step or its time`);
+}
+
+function noHitGap(fault: FaultStep, draws: readonly StepResult[]): RunProblem {
+  const hasStarted = draws.some(({ spans }) => spans.length > 0);
+  const target =
+    'target' in fault && `its count and the target ${JSON.stringify(fault.target)} selected nothing`;
+  const reason = hasStarted
+    ? 'nothing that it affects happened while it lasted. Check its fields, or let it last longer'
+    : `${target || 'it did not start'} within spec.duration. Check its target and its time`;
+  return stepGap('no-hit', fault, `never hit anything: ${reason}`);
+}
+
+function shortfallGap(fault: FaultStep, draws: readonly StepResult[]): RunProblem | undefined {
+  if (!('target' in fault) || typeof fault.count !== 'number') return undefined;
+  const { count } = fault;
+  const short = draws.find(({ hits, spans }) => hits > 0 && spans.length < count);
+  const text = `found only ${short?.spans.length} of its ${count} targets. Lower its count, or check its target`;
+  return short && stepGap('few-targets', fault, text);
 }

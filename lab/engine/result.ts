@@ -49,6 +49,20 @@ export interface Violation {
   /** The root cause, if one of those objects has a failure. */
   readonly cause?: string;
   readonly details?: ViolationDetails;
+  /** What the option `accept` calls it. Without a name, it cannot be accepted. */
+  readonly name?: string;
+}
+
+/** A finding or a gap of a run. */
+export interface RunProblem {
+  readonly type: string;
+  /** One line. For a gap, it also says what to change. */
+  readonly message: string;
+  /** What the option `accept` calls it. Without a name, it cannot be accepted. */
+  readonly name?: string;
+  readonly details?: readonly string[];
+  /** For a finding: `strict: false` makes it a warning, as it does every gap. */
+  readonly needsStrict?: boolean;
 }
 
 /** Why a step has failed, for programs. */
@@ -222,10 +236,14 @@ export interface RunResult {
   readonly logs?: readonly ContainerLog[];
   /** The lines of all containers around the violation, in the order of time. */
   readonly logExcerpt?: readonly ExcerptLine[];
-  /** Absent if the run passed. */
+  /** The violation that ended the run. */
   readonly violation?: Violation;
   /** For a failure: the faults, their consequences and the violated check, in chronological order. */
   readonly explanation: readonly string[];
+  /** What is wrong and did not end the run, such as an exit that no fault caused. */
+  readonly findings: readonly RunProblem[];
+  /** What the run did not test. A report adds the gaps of the steps, since those depend on all seeds. */
+  readonly gaps: readonly RunProblem[];
   readonly warnings: readonly string[];
 }
 

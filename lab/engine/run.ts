@@ -9,6 +9,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { appliedObjects, type Scenario } from '../scenarios/scenario.ts';
 import type { Check, Problem } from './check.ts';
 import { convergenceProblem } from './convergence.ts';
+import { coverageGaps } from './coverage.ts';
 import { errorRateViolation } from './error-rate.ts';
 import { unfinishedExec } from './exec-step.ts';
 import { explain, formatMs } from './explanation.ts';
@@ -49,7 +50,7 @@ export interface RunOptions {
   readonly invariants?: readonly Invariant[];
   /** Ids of planned steps to leave out. */
   readonly skip?: readonly string[];
-  /** Jobs that did not succeed give warnings, even without the invariant `jobs-succeed`. */
+  /** Jobs that did not succeed are findings or gaps, even without the invariant `jobs-succeed`. */
   readonly warnsOfJobs?: boolean;
   /** Heals the faults and rejects with the signal's reason. */
   readonly signal?: AbortSignal;
@@ -78,17 +79,19 @@ export async function runScenario(world: LabWorld, options: RunOptions): Promise
     ? failedSetup(world, problem, setupMs)
     : await withRequestOutcomes(world, options, () => runFaults(world, options, kinds, jobs));
   warnings.push(...outcome.warnings);
-  if (!outcome.violation && (options.warnsOfJobs || checksJobs(scenario))) warnings.push(...jobs.warnings());
+  const judgesJobs = !outcome.violation && (options.warnsOfJobs || checksJobs(scenario));
+  const findings = judgesJobs ? jobs.findings() : [];
+  const gaps = [...outcome.gaps, ...(judgesJobs ? jobs.gaps() : [])];
   if (!scenario.invariants.some(({ type }) => type === 'work-once'))
     warnings.push(...new Set(world.work?.repeated.map(({ message }) => message)));
-  for (const { service, spans } of outcome.timeline.services) {
-    if (!spans.some(({ available }) => available)) warnings.push(`Service ${service} was never available`);
-  }
   const explanation = outcome.violation ? explain(outcome.steps, outcome.violation) : [];
-  return { scenario: scenario.name, seed, ...outcome, explanation, warnings };
+  return { scenario: scenario.name, seed, ...outcome, explanation, findings, gaps, warnings };
 }
 
-type Outcome = Pick<RunResult, 'endMs' | 'steps' | 'timeline' | 'services' | 'violation' | 'warnings'>;
+type Outcome = Pick<
+  RunResult,
+  'endMs' | 'steps' | 'timeline' | 'services' | 'violation' | 'gaps' | 'warnings'
+>;
 
 /** Resolves to the warnings of the API. */
 export async function applyManifests(
@@ -157,6 +160,7 @@ function failedSetup(world: LabWorld, problem: Problem, withinMs: number): Outco
     steps: [],
     timeline: { pods: [], services: [], isTruncated: false },
     violation: withRootCause(violation, world),
+    gaps: [],
     warnings: [],
   };
 }
@@ -253,6 +257,9 @@ async function runFaults(
     endMs,
     steps,
     timeline: monitor.timeline,
+    gaps: violation
+      ? []
+      : [...scheduler.gaps, ...coverageGaps(options, { steps, timeline: monitor.timeline })],
     warnings: [...scheduler.warnings],
     ...(services && { services }),
     ...(violation && { violation }),

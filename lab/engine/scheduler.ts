@@ -7,9 +7,9 @@ import { AwaitedSteps, type AwaitedStepsOptions } from './awaited-steps.ts';
 import { unfinishedDrain } from './drains.ts';
 import { FaultDriver } from './fault-driver.ts';
 import { invalidField } from './input-errors.ts';
-import type { StepOutcome } from './no-effect.ts';
+import { type StepOutcome, stepGap } from './no-effect.ts';
 import { durationOf, isFault, type Plan, type PlannedStep, plannedSteps, planSchedule } from './plan.ts';
-import type { StepResult } from './result.ts';
+import type { RunProblem, StepResult } from './result.ts';
 import {
   candidateTargets,
   countAmong,
@@ -56,6 +56,7 @@ interface Progress extends StepOutcome {
 
 export class Scheduler {
   readonly warnings = new Set<string>();
+  readonly gaps: RunProblem[] = [];
   readonly #options: SchedulerOptions;
   readonly #api: ApiSteps;
   readonly #awaited: AwaitedSteps;
@@ -66,7 +67,11 @@ export class Scheduler {
     this.#options = options;
     const { world, signal, durationMs } = options;
     this.#api = new ApiSteps(world, signal);
-    this.#awaited = new AwaitedSteps({ ...options, api: this.#api, warnings: this.warnings });
+    this.#awaited = new AwaitedSteps({
+      ...options,
+      api: this.#api,
+      onGap: (step, text) => this.#addGap(step, text),
+    });
     this.#driver = new FaultDriver({ clock: world.clock, signal, durationMs });
   }
 
@@ -183,7 +188,8 @@ export class Scheduler {
       const chosen = candidates.filter(({ name }) => !names.has(name)).slice(0, count - names.size);
       for (const { name } of chosen) names.add(name);
       const sides = sidesOf(fault, chosen, world, progress.random);
-      if (chosen.length > 0 && sides.length === 0) this.#warn(fault, 'found no peer other than its targets');
+      if (chosen.length > 0 && sides.length === 0)
+        this.#addGap(fault, 'found no peer other than its targets. Check its peers');
       running.push(
         ...sides.flatMap((one) => this.#runOnTargets(one, progress)).map((ended) => ended.catch(onError)),
       );
@@ -232,7 +238,6 @@ export class Scheduler {
     const { random, hit } = progress;
     const leftMs = Math.max(0, this.#options.durationMs - this.#options.elapsedMs());
     const durationMs = Math.min(durationOf(fault), leftMs);
-    const warn = (message: string): void => this.#warn(fault, message);
     const ends = (targets.length > 0 ? targets : [undefined]).map((one) => this.#startSpan(progress, one));
     const injected = this.#inject(fault, {
       target: targets[0],
@@ -242,7 +247,8 @@ export class Scheduler {
       durationMs,
       random,
       hit,
-      warn,
+      warn: (message) => void this.warnings.add(`${fault.type} (${fault.id}) ${message}`),
+      gap: (message) => this.#addGap(fault, message),
     });
     progress.injections.push(injected);
     this.#noteInjection(injected, progress);
@@ -270,8 +276,9 @@ export class Scheduler {
     return Math.round(this.#options.elapsedMs());
   }
 
-  #warn({ type, id }: FaultStep, message: string): void {
-    this.warnings.add(`${type} (${id}) ${message}`);
+  #addGap(step: Step, text: string): void {
+    const gap = stepGap('incomplete', step, text);
+    if (!this.gaps.some(({ message }) => message === gap.message)) this.gaps.push(gap);
   }
 
   async #inject(fault: FaultStep, injection: Injection): Promise<Heal | undefined> {

@@ -1,4 +1,4 @@
-// Finds the steps that no check has followed. A run with such a step is not a pass, but unchecked.
+// Finds the steps that no check has followed. A run with such a step has not tested it.
 import type { StepResult } from './result.ts';
 
 /** These actions can stop pods, so a test needs no fault beside them. */
@@ -16,6 +16,12 @@ export function lastExecMs(steps: readonly StepResult[]): number {
       type === 'exec' && hits > 0 ? spans.map(({ startMs }) => startMs) : [],
     ),
   );
+}
+
+/** True if an `exec` step has checked the cluster after the last fault. */
+export function endsWithExec(steps: readonly StepResult[]): boolean {
+  const checkedAtMs = lastExecMs(steps);
+  return checkedAtMs >= 0 && uncheckedSteps(steps, checkedAtMs).length === 0;
 }
 
 export function uncheckedSteps(steps: readonly StepResult[], checkedAtMs: number): StepResult[] {

@@ -2,18 +2,6 @@
 import type { VNode } from 'preact';
 import { render } from 'preact-render-to-string';
 import { THEME_CSS } from '../../dashboard/theme.ts';
-import { TIMELINE_CSS } from '../../dashboard/timeline/timeline.tsx';
-import { EVIDENCE_CSS } from './evidence-view.tsx';
-import { type Report, verdictWord } from './report.ts';
-import { ReportView } from './report-view.tsx';
-
-export function htmlReport(report: Report): string {
-  return htmlPage(
-    `${verdictWord(report)} ${report.title ?? report.scenario}`,
-    <ReportView report={report} />,
-    TIMELINE_CSS + EVIDENCE_CSS,
-  );
-}
 
 export function htmlPage(title: string, body: VNode, css: string): string {
   return `<!doctype html>

@@ -2,7 +2,7 @@
 import { unescape as percentDecoded } from 'node:querystring';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Secret } from '../../schemas/secret.ts';
-import type { RunResult } from '../engine/result.ts';
+import type { RunProblem, RunResult } from '../engine/result.ts';
 
 /** Shorter values occur in ordinary text. */
 const MIN_LENGTH = 4;
@@ -40,7 +40,12 @@ export function redactorOf(secrets: readonly KubeObject[]): (message: string) =>
 
 export function redacted(result: RunResult, secrets: readonly KubeObject[]): RunResult {
   const clean = redactorOf(secrets);
-  const { violation, explanation, warnings, events, logs } = result;
+  const { violation, explanation, findings, gaps, warnings, events, logs } = result;
+  const cleanProblem = (one: RunProblem): RunProblem => ({
+    ...one,
+    message: clean(one.message),
+    ...(one.details && { details: one.details.map(clean) }),
+  });
   return {
     ...result,
     violation: violation && {
@@ -49,6 +54,8 @@ export function redacted(result: RunResult, secrets: readonly KubeObject[]): Run
       cause: violation.cause && clean(violation.cause),
     },
     explanation: explanation.map(clean),
+    findings: findings.map(cleanProblem),
+    gaps: gaps.map(cleanProblem),
     warnings: warnings.map(clean),
     events: events?.map((event) => ({ ...event, message: clean(event.message) })),
     logs: logs?.map((log) => ({ ...log, text: clean(log.text), error: log.error && clean(log.error) })),

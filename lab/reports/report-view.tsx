@@ -1,61 +1,37 @@
-// The components of a lab report: the verdict, each failure with its timeline, and the targets of the faults.
+// The figures of a scenario's report: each failure with its timeline, the targets of the faults, and the logs.
 import type { VNode } from 'preact';
-import { timeLabel } from '../../dashboard/timeline/axis.ts';
-import { Timeline } from '../../dashboard/timeline/timeline.tsx';
+import { TIMELINE_CSS, Timeline } from '../../dashboard/timeline/timeline.tsx';
 import { runLanes } from '../dashboard/lanes.ts';
 import type { RunResult } from '../engine/result.ts';
 import { CheckTable } from './check-table.tsx';
-import { Evidence, LogExcerpt } from './evidence-view.tsx';
-import {
-  caveatText,
-  exampleTitle,
-  type FailureReport,
-  failureTitle,
-  hitsText,
-  type Report,
-  shortList,
-  verdictText,
-  verdictWord,
-} from './report.ts';
+import { EVIDENCE_CSS, Evidence, LogExcerpt } from './evidence-view.tsx';
+import type { Drawing } from './model.ts';
+import { exampleTitle, type FailureReport, hitsText, type Report, shortList } from './report.ts';
 
-export function ReportView({ report }: { readonly report: Report }): VNode {
-  const { scenario, title = scenario, passed, world, elapsedMs, failures, warnings, passingExample } = report;
-  const caveat = caveatText(report);
-  const verdict = `${verdictText(report)} in ${timeLabel(elapsedMs)}${caveat}`;
-  const word = verdictWord(report);
-  const tone = caveat || word === 'UNCHECKED' ? 'warn' : 'good';
+const css = TIMELINE_CSS + EVIDENCE_CSS;
+
+export const failureDrawing = (failure: FailureReport): Drawing => ({
+  view: <Failure failure={failure} />,
+  css,
+});
+
+export function runsDrawing(report: Report): Drawing {
+  const { failures, passingExample } = report;
   const example = failures[0]?.example ?? passingExample;
-  return (
-    <main>
-      <h1>
-        {title}{' '}
-        <span class="badge" data-tone={passed ? tone : 'bad'}>
-          {word === 'PASS' && caveat ? 'PASS with warnings' : word}
-        </span>
-      </h1>
-      <p class="muted">{`${world === 'machines' ? 'Lab machines' : 'Simulation'}: ${verdict}`}</p>
-      {failures.map((failure) => (
-        <Failure key={failure.example.seed} failure={failure} />
-      ))}
-      {warnings.length > 0 && (
-        <section class="card">
-          <h2>Warnings</h2>
-          {warnings.map((warning) => (
-            <p key={warning}>{warning}</p>
-          ))}
-        </section>
-      )}
+  const view = (
+    <>
       {example && <CheckTable timeline={example.timeline} />}
       {report.faults.length > 0 && <FaultTable report={report} />}
       {passingExample && (
         <section class="card">
-          <h2>{`Seed ${passingExample.seed} ${word === 'PASS' ? 'passed' : 'violated no invariant'}`}</h2>
+          <h2>{`Seed ${passingExample.seed} violated no invariant`}</h2>
           <RunTimeline run={passingExample} />
         </section>
       )}
       {example && <Evidence run={example} />}
-    </main>
+    </>
   );
+  return { view, css };
 }
 
 export function RunTimeline({ run }: { readonly run: RunResult }): VNode | null {
@@ -73,9 +49,8 @@ export function RunTimeline({ run }: { readonly run: RunResult }): VNode | null 
 function Failure({ failure }: { readonly failure: FailureReport }): VNode {
   const { seeds, example, repeat } = failure;
   return (
-    <section class="card">
-      <h2>{failureTitle(failure)}</h2>
-      <p class="message">{example.violation?.message}</p>
+    <>
+      {example.violation?.message.includes('\n') && <p class="message">{example.violation.message}</p>}
       {example.violation?.cause && (
         <p>
           <strong>Cause:</strong> {example.violation.cause}
@@ -91,7 +66,7 @@ function Failure({ failure }: { readonly failure: FailureReport }): VNode {
           To repeat it: <code>{repeat}</code>
         </p>
       )}
-    </section>
+    </>
   );
 }
 

@@ -1,6 +1,8 @@
-// The report of a scenario over one or more seeds. It is what `-o json` prints, and the source of all other formats.
+// The report of a scenario over one or more seeds. It is what `-o json` prints.
+import { timeLabel } from '../../dashboard/timeline/axis.ts';
 import type { ContainerLog, Divergence, RunResult, Seed, Violation } from '../engine/result.ts';
 import type { FaultTotal } from '../engine/summary.ts';
+import type { Judgement } from './verdict.ts';
 
 export interface SeedReport {
   readonly seed: Seed;
@@ -19,49 +21,32 @@ export interface FailureReport {
   readonly repeat?: string;
 }
 
-export interface Report {
+export interface Report extends Judgement {
   readonly apiVersion: 'lab.troupe.dev/v1';
   readonly kind: 'Report';
   readonly scenario: string;
   /** The headline, if it is not the name of the scenario. */
   readonly title?: string;
   readonly world: 'simulation' | 'machines';
-  /** With `--strict`, it is also false if all seeds passed with a warning. */
-  readonly passed: boolean;
-  /** Present if nothing failed, but no check started after the last fault. It does not change `passed`. */
-  readonly isUnchecked?: true;
+  /** The message of each finding. */
+  readonly findings: readonly string[];
   readonly elapsedMs: number;
   readonly seeds: readonly SeedReport[];
   readonly faults: readonly FaultTotal[];
   readonly failures: readonly FailureReport[];
-  /** The first seed that passed. */
+  /** The first seed that violated no invariant. */
   readonly passingExample?: RunResult;
   readonly warnings: readonly string[];
 }
 
 const MAX_LISTED = 8;
 const MAX_HITS_WIDTH = 64;
+const SHOWN_LOGS = 3;
+const SHOWN_LOG_LINES = 5;
 
 export const hasFailed = ({ violation, divergence }: SeedReport): boolean => !!(violation || divergence);
 
 export const pluralize = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
-
-export const failsByWarnings = ({ passed, seeds }: Report): boolean => !passed && !seeds.some(hasFailed);
-
-export function verdictWord({ passed, isUnchecked }: Report): 'PASS' | 'FAIL' | 'UNCHECKED' {
-  if (!passed) return 'FAIL';
-  return isUnchecked ? 'UNCHECKED' : 'PASS';
-}
-
-/** The end of the headline of a run on machines that violated nothing, but may not have tested what it should. */
-export function caveatText({ world, passed, seeds, warnings }: Report): string {
-  if (world !== 'machines' || warnings.length === 0 || seeds.some(hasFailed)) return '';
-  const count = pluralize(warnings.length, 'warning');
-  const caveat = passed
-    ? `with ${count}`
-    : `because --strict allows no warning, and it has ${warnings.length}`;
-  return `, ${caveat}: ${warnings[0]!.split('\n')[0]}${warnings.length > 1 ? '; …' : ''}`;
-}
 
 export function logTitle({ pod, container, restartCount }: ContainerLog): string {
   return `Pod ${pod}, container ${container}${restartCount > 0 ? `, restart ${restartCount}` : ''}`;
@@ -70,14 +55,6 @@ export function logTitle({ pod, container, restartCount }: ContainerLog): string
 /** The logs of the pods that the violation involves. */
 export function relatedLogs({ logs = [], violation }: RunResult): ContainerLog[] {
   return logs.filter(({ pod, text }) => text && violation?.related.includes(`Pod ${pod}`));
-}
-
-export function verdictText({ seeds, passed, isUnchecked }: Report): string {
-  if (passed && isUnchecked) return `seed ${seeds[0]!.seed} ended unchecked`;
-  if (seeds.length === 1) return `seed ${seeds[0]!.seed} ${passed ? 'passed' : 'failed'}`;
-  return passed
-    ? `all ${seeds.length} seeds passed`
-    : `${seeds.filter(hasFailed).length} of ${seeds.length} seeds failed`;
 }
 
 export function shortList(items: readonly Seed[], limit = MAX_LISTED): string {
@@ -93,13 +70,43 @@ export function hitsText({ hitCounts }: Pick<FaultTotal, 'hitCounts'>): string {
   return items.slice(0, limit).join(', ') + (items.length > limit ? ', …' : '');
 }
 
-export function failureTitle({ example }: FailureReport): string {
-  const { invariant, subject } = example.violation!;
-  return subject && subject !== invariant ? `${invariant}: ${subject}` : invariant;
-}
-
 export function exampleTitle({ example, removedFaults }: FailureReport): string {
   if (removedFaults === undefined) return `Seed ${example.seed}`;
   const remaining = example.steps.filter(({ isFault, hits }) => isFault && hits > 0).length;
   return `Seed ${example.seed}, shrunk to ${pluralize(remaining, 'fault')} (${removedFaults} removed)`;
+}
+
+/** One line for each client that had errors. */
+export function clientLines({ seed, services = [] }: RunResult): string[] {
+  return services
+    .filter(({ failedRequests }) => failedRequests > 0)
+    .map(({ service, requests, failedRequests, errorPercent, unavailableMs }) => {
+      const gap = unavailableMs > 0 ? `, no endpoint for ${timeLabel(unavailableMs)}` : '';
+      const failed = `${failedRequests} of ${requests} requests failed (${errorPercent}%)`;
+      return `Service ${service} in seed ${seed}: ${failed}${gap}`;
+    });
+}
+
+function logLines(run: RunResult): string[] {
+  return relatedLogs(run)
+    .slice(-SHOWN_LOGS)
+    .flatMap((log) => [
+      `Log of ${logTitle(log)}:`,
+      ...log.text
+        .split('\n')
+        .slice(-SHOWN_LOG_LINES)
+        .map((line) => `  ${line}`),
+    ]);
+}
+
+export function failureLines(failure: FailureReport): string[] {
+  const { seeds, example, repeat } = failure;
+  return [
+    ...(seeds.length > 1 ? [`${seeds.length} seeds: ${shortList(seeds)}`] : []),
+    `${exampleTitle(failure)}:`,
+    ...example.explanation.map((line) => `  ${line}`),
+    ...clientLines(example),
+    ...logLines(example),
+    ...(repeat ? [`To repeat it: ${repeat}`] : []),
+  ];
 }

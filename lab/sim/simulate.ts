@@ -3,7 +3,7 @@
 import { parseObjects } from '../../client/inputs.ts';
 import type { AnyManifest } from '../../client/kind-types.ts';
 import { checkArgument, fields, must, ofType } from '../../schemas/options.ts';
-import { noEffectWarnings } from '../engine/no-effect.ts';
+import { stepGaps } from '../engine/no-effect.ts';
 import type { Divergence, Seed, SimResult } from '../engine/result.ts';
 import { type FailureGroup, type FaultTotal, faultTotals, groupFailures } from '../engine/summary.ts';
 import { defaultScenario, parseScenario } from '../scenarios/parse.ts';
@@ -112,7 +112,7 @@ function summaryOf(
     ...faults
       .filter(({ hits }) => hits === 0)
       .map(({ type, name, stepId }) => `warning: ${type} (${name ?? stepId}) never hit`),
-    ...noEffectWarnings(scenario, results).map((warning) => `warning: ${warning}`),
+    ...stepGaps(scenario, results, 'simulation').map(({ message }) => `warning: ${message}`),
     ...new Set(results.flatMap(({ warnings }) => warnings.map((warning) => `warning: ${warning}`))),
   ].join('\n');
 }

@@ -2,7 +2,7 @@
 import { createMachine } from 'xstate';
 import { defineKind } from '../../index.ts';
 import { parseScenario, type ScenarioSpec, simulate } from '../../lab/index.ts';
-import { buildReport } from '../../lab/reports/build.ts';
+import { scenarioOutcome } from '../../lab/reports/build.ts';
 import { add, journalKind, STREAMS } from '../support/journal.ts';
 import { workload } from './support/apps.ts';
 
@@ -34,14 +34,17 @@ async function warningsOf(spec: object, seeds = 1) {
     scenario,
     seeds,
   });
-  const { warnings } = buildReport({
-    scenario,
-    world: 'simulation',
-    elapsedMs: 0,
-    warnings: [],
-    runs: results,
-    failures: [],
-  });
+  const { gaps: warnings } = scenarioOutcome(
+    {
+      scenario,
+      world: 'simulation',
+      elapsedMs: 0,
+      warnings: [],
+      runs: results,
+      failures: [],
+    },
+    {},
+  ).result;
   expect(summary.split('\n').slice(1)).toEqual(warnings.map((one) => `warning: ${one}`));
   expect([passed, results[0]!.warnings]).toEqual([true, []]);
   return warnings;

@@ -1,8 +1,8 @@
 // The behaviour that a scenario gives its containers, and the default invariants that need no scenario.
-import { terminalReport } from '../../cli/sim/output.ts';
+import { scenarioText } from '../../cli/sim/scenario-report.ts';
 import { defaultScenario, parseScenario, type ScenarioSpec } from '../../lab/index.ts';
 import { checkMachineSupport } from '../../lab/machines/scenario/support.ts';
-import { singleRunReport } from '../../lab/reports/build.ts';
+import { singleRunOutcome } from '../../lab/reports/build.ts';
 import { DEFAULT_INVARIANTS } from '../../lab/scenarios/defaults.ts';
 import { app, budget, object, PROBED, template, workload } from './support/apps.ts';
 import { run, runOnKubernetes } from './support/scenarios.ts';
@@ -140,7 +140,7 @@ test('clients count the requests that fail while a dependency is down', async ()
   });
   const { services, violation } = result;
   const heading = { scenario: defaultScenario(), world: 'simulation', elapsedMs: 0, warnings: [] } as const;
-  expect(terminalReport(singleRunReport(result, heading))).toContain(
+  expect(scenarioText(singleRunOutcome(result, heading, {}))).toContain(
     'Service default/db in seed 1: 80 of 200 requests failed (40%), no endpoint for 8s',
   );
   expect(services).toMatchObject([

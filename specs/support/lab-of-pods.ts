@@ -40,6 +40,7 @@ export async function inject(step: object, targets: string[], peers?: string[]) 
       hits[what] = (hits[what] ?? 0) + count;
     },
     warn: (message) => warnings.push(message),
+    gap: (message) => warnings.push(message),
   });
   heals.push(heal);
   return { hits, heal };

@@ -211,7 +211,7 @@ export class RunningLab implements StartedLab {
   #checkJobs(): TroupeError[] {
     const { jobs, warnings } = this.#parts;
     const atMs = Math.round(this.#context.elapsedMs());
-    if (jobs.failures.length === 0) warnings.push(...jobs.warnings());
+    if (jobs.failures.length === 0) warnings.push(...jobs.gaps().map(({ message }) => message));
     for (const problem of jobs.failures)
       this.#violations.push({ id: 'jobs', invariant: 'jobs-succeed', ...problem, sinceMs: atMs, atMs });
     return jobs.failures.map(({ message }) => new TroupeError('RUNTIME', message));

@@ -4,9 +4,8 @@ import { join } from 'node:path';
 import { explain } from '../../engine/explanation.ts';
 import type { CheckResult, RunResult, RunTimeline, Violation, WriteOutcome } from '../../engine/result.ts';
 import { isDisturbance, lastExecMs, uncheckedSteps } from '../../engine/unchecked.ts';
-import { singleRunReport } from '../../reports/build.ts';
-import { htmlReport } from '../../reports/html-report.tsx';
-import { junitReport } from '../../reports/junit.ts';
+import { singleRunOutcome } from '../../reports/build.ts';
+import { writeReport } from '../../reports/files.ts';
 import type { EvidenceCollector } from '../scenario/evidence.ts';
 import { addToLane, type LaneSpan } from './lane-spans.ts';
 import { hasFailed, measureLoad } from './load.ts';
@@ -38,18 +37,22 @@ export async function writeTestReport(
   const { scenario } = test.steps;
   const history = historyText(test.checkers);
   const result = await evidence.addTo(resultOf(test), directory);
-  const report = singleRunReport(result, {
-    scenario,
-    title: test.title,
-    isUnchecked: isUnchecked(test),
-    world: 'machines',
-    elapsedMs: test.endMs,
-    warnings: [],
-  });
+  const outcome = singleRunOutcome(
+    result,
+    {
+      scenario,
+      title: test.title,
+      gaps: isUnchecked(test)
+        ? [{ type: 'no-check', message: 'nothing was checked after the last fault' }]
+        : [],
+      world: 'machines',
+      elapsedMs: test.endMs,
+      warnings: [],
+    },
+    {},
+  );
   await mkdir(directory, { recursive: true });
-  await writeFile(join(directory, 'report.html'), htmlReport(report));
-  await writeFile(join(directory, 'report.json'), `${JSON.stringify(report, undefined, 2)}\n`);
-  await writeFile(join(directory, 'junit.xml'), junitReport(report));
+  await writeReport(directory, outcome);
   await writeFile(join(directory, 'history.json'), `${history}\n`);
 }
 
@@ -79,6 +82,8 @@ export function resultOf(test: TestRecord): RunResult {
             : violation,
         )
       : [],
+    findings: [],
+    gaps: [],
     warnings: [
       ...test.warnings,
       ...test.steps.warnings,

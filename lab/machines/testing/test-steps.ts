@@ -11,7 +11,7 @@ import { convergenceProblem } from '../../engine/convergence.ts';
 import { checkReferences, invalidField } from '../../engine/input-errors.ts';
 import type { JobWatch } from '../../engine/jobs.ts';
 import { stepForKubernetes } from '../../engine/kubernetes-profile.ts';
-import { noEffectWarnings, shortfallWarnings } from '../../engine/no-effect.ts';
+import { stepGaps } from '../../engine/no-effect.ts';
 import { labelOf, type ObjectIndex } from '../../engine/objects.ts';
 import { durationOf, isFault, planSchedule } from '../../engine/plan.ts';
 import type { StepResult, Violation } from '../../engine/result.ts';
@@ -235,8 +235,7 @@ export class TestSteps {
     const steps = scheduler.results(0);
     const warnings = [
       ...scheduler.warnings,
-      ...shortfallWarnings(scenario, steps),
-      ...noEffectWarnings(scenario, [{ steps }]),
+      ...[...scheduler.gaps, ...stepGaps(scenario, [{ steps }], 'machines')].map(({ message }) => message),
     ];
     for (const warning of warnings) this.warn(warning);
   }
@@ -270,7 +269,9 @@ function requireHits(root: Step, scheduler: Scheduler, objects: ObjectIndex): vo
   if (!missed) return;
   const step = flattenSteps([root]).find(({ id }) => id === missed.stepId)!;
   const title = `${step.type} (${step.id})`;
-  const warning = [...scheduler.warnings].find((text) => text.startsWith(title));
+  const warning = [...scheduler.gaps.map(({ message }) => message), ...scheduler.warnings].find((text) =>
+    text.startsWith(title),
+  );
   const reason = warning ? `it${warning.slice(title.length)}` : reasonOfMiss(step, missed, objects);
   throw new TroupeError('NOT_FOUND', `${title} hit nothing: ${reason}`);
 }

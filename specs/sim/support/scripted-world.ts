@@ -15,6 +15,7 @@ export class ScriptedWorld extends SimWorld {
     return this.inject(fault, {
       targets: [],
       warn: () => {},
+      gap: () => {},
       target,
       durationMs: Number.POSITIVE_INFINITY,
       random: this.random,
