@@ -13,6 +13,7 @@ import { machineStates } from '../lab.ts';
 import { removeManualFaults } from '../manual-faults.ts';
 import { type LabPlan, labPaths } from '../plan.ts';
 import { EvidenceCollector } from './evidence.ts';
+import { exitText } from './exits.ts';
 import type { MachineWorld } from './machine-world.ts';
 import { onDrainedRollout } from './rollouts.ts';
 
@@ -78,7 +79,7 @@ export async function runOnMachines(
   try {
     await labelNodes(world, cluster);
     const result = await runScenario(world, { ...withProfile(options), onPhase, warnsOfJobs: true });
-    const exits = await world.exits.describe();
+    const exits = (await world.exits.describe()).map(exitText);
     const all = [...exits, ...result.warnings, ...warnings];
     return await evidence.addTo({ ...result, warnings: all }, reportDirectory);
   } finally {

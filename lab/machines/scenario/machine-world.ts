@@ -39,8 +39,6 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
   readonly injectsTogether = true;
   readonly objects = new ObjectIndex();
   readonly exits: ExitWatch;
-  /** A scenario may have no other traffic than the lab's own probes, but a strict test sends its own. */
-  ignoresLabProbes = false;
   readonly #plan: LabPlan;
   readonly #leases: LeaseClient;
   readonly #connection: ConnectedWorld;
@@ -148,7 +146,8 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
       return () => {};
     }
     if (fault.type === 'connection-reset') {
-      const count = await resetConnections(this.#plan, trafficOf(fault, injection, this.#plan, this.objects));
+      const traffic = trafficOf(fault, injection, this.#plan, this.objects);
+      const count = await resetConnections(this.#plan, traffic, Object.values(this.#gateways()));
       if (count > 0) hit('reset connections', count);
       return () => {};
     }
@@ -164,9 +163,9 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
       for (const [index, count] of hits.entries()) if (count > 0) hit(named[index]!.name, count);
       for (const warning of warnings) warn(warning);
     };
-    const probes = { gateways: this.#gateways(), ignoresLabProbes: this.ignoresLabProbes };
+    const gateways = this.#gateways();
     const heal = await this.#leases.acquire(
-      named.map((one) => (one.fault.type === 'traffic' ? { ...one.fault, ...probes } : one.fault)),
+      named.map((one) => (one.fault.type === 'traffic' ? { ...one.fault, gateways } : one.fault)),
       durationMs,
       report,
       'target' in fault && isTrafficFault(fault)

@@ -1,4 +1,5 @@
-// Finds the volumes that a fault of a node's disk does not reach, because they are paths on the user's own disk.
+// Finds the volumes that a fault of a node's disk reaches. It spares those that are paths on the user's own disk.
+import type { Container } from '../../../schemas/pod/container.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { PROVISIONED_BY } from '../../../schemas/volume/local-path.ts';
 import { labelOf, type ObjectIndex } from '../../engine/objects.ts';
@@ -15,21 +16,32 @@ export function sparedVolumeWarnings(nodes: readonly string[], objects: ObjectIn
     );
 }
 
-function writableHostPaths({ metadata, spec }: Pod, objects: ObjectIndex): string[] {
-  const { containers, initContainers = [], volumes = [] } = spec!;
-  const mounts = [...initContainers, ...containers].flatMap(({ volumeMounts = [] }) => volumeMounts);
-  const isBoundToPath = (claimName: string): boolean => {
-    const claim = objects.get('PersistentVolumeClaim', `${metadata.namespace}/${claimName}`)?.object;
-    const volume = objects.get('PersistentVolume', claim?.spec?.volumeName ?? '')?.object;
-    return (
-      !!(volume?.spec?.hostPath ?? volume?.spec?.local) && !volume?.metadata.annotations?.[PROVISIONED_BY]
-    );
-  };
-  return volumes
-    .filter(({ name }) => mounts.some((mount) => mount.name === name && !mount.readOnly))
+export function writesToNodeDisk(pod: Pod, container: Container, objects: ObjectIndex): boolean {
+  return writableVolumes(pod, [container]).some(({ emptyDir, ephemeral, persistentVolumeClaim: claim }) =>
+    claim ? !isBoundToPath(pod, claim.claimName, objects) : ephemeral || (emptyDir && !emptyDir.medium),
+  );
+}
+
+function writableHostPaths(pod: Pod, objects: ObjectIndex): string[] {
+  const { containers, initContainers = [] } = pod.spec!;
+  return writableVolumes(pod, [...initContainers, ...containers])
     .filter(
       ({ hostPath, persistentVolumeClaim: claim }) =>
-        hostPath || (claim && !claim.readOnly && isBoundToPath(claim.claimName)),
+        hostPath || (claim && isBoundToPath(pod, claim.claimName, objects)),
     )
     .map(({ name }) => name);
+}
+
+function writableVolumes({ spec }: Pod, containers: readonly Container[]) {
+  const mounts = containers.flatMap(({ volumeMounts = [] }) => volumeMounts);
+  return (spec?.volumes ?? []).filter(
+    ({ name, persistentVolumeClaim: claim }) =>
+      !claim?.readOnly && mounts.some((mount) => mount.name === name && !mount.readOnly),
+  );
+}
+
+function isBoundToPath({ metadata }: Pod, claimName: string, objects: ObjectIndex): boolean {
+  const claim = objects.get('PersistentVolumeClaim', `${metadata.namespace}/${claimName}`)?.object;
+  const volume = objects.get('PersistentVolume', claim?.spec?.volumeName ?? '')?.object;
+  return !!(volume?.spec?.hostPath ?? volume?.spec?.local) && !volume?.metadata.annotations?.[PROVISIONED_BY];
 }

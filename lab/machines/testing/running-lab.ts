@@ -12,6 +12,7 @@ import type { Scenario } from '../../scenarios/scenario.ts';
 import type { StepSpec } from '../../scenarios/spec.ts';
 import type { LabPlan } from '../plan.ts';
 import type { EvidenceCollector } from '../scenario/evidence.ts';
+import { exitText } from '../scenario/exits.ts';
 import type { LeaseClient } from '../scenario/lease-client.ts';
 import type { MachineWorld } from '../scenario/machine-world.ts';
 import { followRollouts, onDrainedRollout } from '../scenario/rollouts.ts';
@@ -180,7 +181,7 @@ export class RunningLab implements StartedLab {
       this.#monitor.stop();
       const broken = this.#checks.flatMap((one) => (one.isFailureSeen ? [] : (one.failure?.error ?? [])));
       const unseen = [...broken, ...(await this.#steps.unseenErrors()), ...this.#checkJobs()];
-      warnings.unshift(...(await world.exits.describe()));
+      warnings.unshift(...(await world.exits.describe()).map(exitText));
       // An error of `stop` would hide that of a check which has failed.
       const hasFailed =
         this.#checkers.some(({ verdict }) => verdict?.error) || this.#checks.some((one) => one.isFailureSeen);

@@ -21,6 +21,7 @@ import { createLab } from '../creation.ts';
 import { type ExposedMembers, startLab as startMachines } from '../lab.ts';
 import type { LabPlanOptions } from '../plan.ts';
 import { EvidenceCollector } from '../scenario/evidence.ts';
+import { exitText } from '../scenario/exits.ts';
 import { LeaseClient } from '../scenario/lease-client.ts';
 import { labelNodes, onFailedPull } from '../scenario/machine-run.ts';
 import { MachineWorld } from '../scenario/machine-world.ts';
@@ -60,7 +61,6 @@ export async function setUpLab(options: LabOptions, exposed?: ExposedMembers): P
     await startMachines(plan, inputs.images, { clock, progress, signal, exposed });
     world = await MachineWorld.open(plan, leases, clock, signal);
     // COMPAT(0.10.0): its tests pass with a fault that has met only the lab's probes.
-    world.ignoresLabProbes = options.strict === true;
     evidence = new EvidenceCollector(world, { keepsLogs: options.report !== undefined });
     if (!exposed) await labelNodes(world, scenario.cluster);
     const jobs = new JobWatch(world.objects, inputs.objects);
@@ -159,7 +159,7 @@ async function setupFailure(
   const advice = report ? `The report in ${report} has the logs` : 'Set options.report to get the logs';
   const lines = [
     `the manifests did not settle within ${formatMs(setupTimeoutMs)}: ${problem.message}. ${advice}`,
-    ...(await world.exits.describe()).slice(0, MAX_SETUP_EXITS),
+    ...(await world.exits.describe()).slice(0, MAX_SETUP_EXITS).map(exitText),
   ];
   return new TroupeError('TIMEOUT', evidence.redactor()(lines.join('\n')));
 }

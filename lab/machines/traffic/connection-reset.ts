@@ -15,8 +15,12 @@ import { addressText, type OpenSocket, openSockets } from './sockets.ts';
 /** The kernel limits the size of a socket filter. */
 const SOCKETS_AT_ONCE = 50;
 
-/** Resolves to the number of connections that were reset. Errors: `SETUP`. */
-export async function resetConnections(plan: LabPlan, traffic: Traffic): Promise<number> {
+/** Resolves to the number of connections that were reset, without the probes from `gateways`. Errors: `SETUP`. */
+export async function resetConnections(
+  plan: LabPlan,
+  traffic: Traffic,
+  gateways: readonly string[],
+): Promise<number> {
   const connected = await connectedMachines(plan);
   const nodes = plan.machines.flatMap(({ name, roles }) =>
     roles.includes('node') && connected.includes(name) ? name : [],
@@ -29,7 +33,9 @@ export async function resetConnections(plan: LabPlan, traffic: Traffic): Promise
       pid,
       chosen.filter((socket) => socket.pid === pid),
     );
-  return chosen.length;
+  return chosen.filter(
+    ({ isAccepted, local, remote }) => !gateways.includes((isAccepted ? remote : local).host),
+  ).length;
 }
 
 /** One socket of each connection of the traffic: the server's, if it is among `sockets`. Pure. */

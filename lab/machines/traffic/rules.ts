@@ -57,10 +57,8 @@ export interface TrafficFault extends Traffic {
     | { readonly refuses: true };
   /** A delay or loss spares the TCP segments without data, so that the other direction keeps working. */
   readonly isDataOnly?: boolean;
-  /** By node. A fault affects the connections from these addresses, but none is its first hit. */
+  /** By node. A fault affects the probes from these addresses. None is its first hit, and the lab's are not counted. */
   readonly gateways?: Readonly<Record<string, string>>;
-  /** The packets of the lab's own probes are not counted. */
-  readonly ignoresLabProbes?: boolean;
 }
 
 /** The lease names the fault's counter. */
@@ -164,14 +162,15 @@ export function trafficScript(options: TableOptions): string {
   ].join('\n');
 }
 
-function countingChain({ lease, gateways = {}, ignoresLabProbes }: LeasedTraffic, machine: string): string {
+function countingChain({ lease, gateways = {} }: LeasedTraffic, machine: string): string {
   const name = hitCounterName(lease);
   const skip = (addresses: readonly string[], match = '') =>
     addresses.length > 0 ? [`ct original ip saddr { ${addresses.join(', ')} } ${match} return`] : [];
   const all = Object.values(gateways);
   const remote = all.filter((address) => address !== gateways[machine]);
   return chain(name, [
-    ...(ignoresLabProbes ? [...skip(all, 'ct status dnat'), ...skip(remote)] : []),
+    ...skip(all, 'ct status dnat'),
+    ...skip(remote),
     `counter name ${lease}`,
     ...skip(all),
     `${IS_SYN} counter name ${name} return`,

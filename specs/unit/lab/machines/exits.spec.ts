@@ -10,6 +10,14 @@ const probed = (livenessProbe: object) => ({
   spec: { containers: [{ name: 'main', ports: [{ name: 'http', containerPort: 80 }], livenessProbe }] },
 });
 const PROBED = probed({ httpGet: { port: 'http' } });
+const mounting = (volume: object, mount?: object) => ({
+  spec: {
+    containers: [{ name: 'main', volumeMounts: [{ name: 'data', mountPath: '/data', ...mount }] }],
+    volumes: [{ name: 'data', ...volume }],
+  },
+});
+const CLAIM = { persistentVolumeClaim: { claimName: 'data' } };
+const EVICTED = { status: { conditions: [{ type: 'DisruptionTarget', reason: 'TerminationByKubelet' }] } };
 
 function start(events: object[] = []) {
   const clock = new ManualClock();
@@ -17,12 +25,12 @@ function start(events: object[] = []) {
   async function* logs() {
     yield Buffer.from('connected\n\u001b[2Jconnection lost\n');
   }
-  const list = async () => ({ items: events });
+  const list = async () => ({ items: [...events] });
   const exits = new ExitWatch({ clock, objects, client: { logs, list } } as never);
   const time = () => new Date(clock.now()).toISOString();
   const startedAt = time();
   /** The container of the pod `app` exits now, and runs again. */
-  const exit = (fields: object = {}, { metadata, spec }: { metadata?: object; spec?: object } = {}) => {
+  const exit = (fields: object = {}, { metadata, spec, status }: Partial<Record<string, object>> = {}) => {
     const terminated = {
       exitCode: 1,
       containerID: 'containerd://a',
@@ -35,7 +43,10 @@ function start(events: object[] = []) {
       kind: 'Pod',
       metadata: { namespace: 'default', name: 'app', uid: 'app', ...metadata },
       spec: { nodeName: 'n1', containers: [{ name: 'main' }], ...spec },
-      status: { containerStatuses: [{ name: 'main', state: { running: {} }, lastState: { terminated } }] },
+      status: {
+        ...status,
+        containerStatuses: [{ name: 'main', state: { running: {} }, lastState: { terminated } }],
+      },
     };
     objects.set({ key: 'app', object });
   };
@@ -47,24 +58,47 @@ function start(events: object[] = []) {
       async () => () => {},
     );
   const pass = (ms: number) => clock.until(clock.sleep(ms));
-  return { exits, exit, inject, pass };
+  const kill = (container = 'main') =>
+    events.push({ message: `Container ${container} failed liveness probe`, lastTimestamp: time() });
+  return { objects, exits, exit, inject, pass, kill };
 }
 
 test('a container is named once, with the count of its exits and the end of its log', async () => {
   const { exits, exit } = start();
   for (const id of ['a', 'a', 'b']) exit({ containerID: `containerd://${id}`, reason: 'OOMKilled' });
   expect(await exits.describe()).toEqual([
-    'Container main of Pod default/app has exited with code 1 (OOMKilled), and 1 more time, which no fault caused\n' +
-      '  | connected\n  | [2Jconnection lost',
+    {
+      type: 'exit',
+      name: 'exit:default/app',
+      message:
+        'Container main of Pod default/app has exited with code 1 (OOMKilled), and 1 more time, which no fault caused',
+      details: ['| connected', '| [2Jconnection lost'],
+      needsStrict: true,
+    },
+  ]);
+});
+
+test('the exits of all pods of a workload are one finding, with the name of the workload', async () => {
+  const { objects, exits, exit } = start();
+  const ownedBy = (kind: string, name: string) => ({ ownerReferences: [{ kind, name, controller: true }] });
+  const set = (kind: string, name: string, more?: object) =>
+    objects.set({
+      key: name,
+      object: { apiVersion: 'apps/v1', kind, metadata: { namespace: 'default', name, ...more } },
+    });
+  set('Deployment', 'worker');
+  set('ReplicaSet', 'worker-1', ownedBy('Deployment', 'worker'));
+  for (const name of ['worker-1-a', 'worker-1-b'])
+    exit({ containerID: name }, { metadata: { name, ...ownedBy('ReplicaSet', 'worker-1') } });
+  expect(await exits.describe()).toMatchObject([
+    { name: 'exit:default/worker', message: expect.stringMatching(/worker-1-a .* 1 more time/) },
   ]);
 });
 
 test('a container that its node has killed is named with the reason', async () => {
   const { exits, exit } = start([{ message: 'Container main failed liveness probe' }]);
   exit({ exitCode: 0 });
-  expect((await exits.describe())[0]).toContain(
-    'caused\n  Event: Container main failed liveness probe\n  | ',
-  );
+  expect((await exits.describe())[0]!.details[0]).toBe('Event: Container main failed liveness probe');
 });
 
 test.each<[string, number, object, object]>([
@@ -74,7 +108,7 @@ test.each<[string, number, object, object]>([
   ['the pod of a Job', 0, {}, { metadata: { ownerReferences: [{ kind: 'Job', controller: true }] } }],
   ['a deleted pod', 0, {}, { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } }],
   ['a container that was lost with its node', 0, { exitCode: 255, reason: 'Unknown' }, {}],
-])('%s gives %d warnings', async (_, count, fields, pod) => {
+])('%s gives %d findings', async (_, count, fields, pod) => {
   const { exits, exit } = start();
   exit(fields, pod);
   expect(await exits.describe()).toHaveLength(count);
@@ -92,8 +126,20 @@ test('a kill explains only the run that it has ended', async () => {
 test.each<[string, object, object, number, number]>([
   ['node-kill', {}, {}, 60_000, 0],
   ['node-kill', { targets: [{ kind: 'Node', name: 'n2' }] }, {}, 0, 1],
-  ['disk-full', {}, {}, 1_000, 0],
-  ['disk-full', {}, {}, 60_000, 1],
+  ['disk-full', {}, mounting(CLAIM), 1_000, 0],
+  ['disk-full', {}, mounting(CLAIM), 60_000, 1],
+  ['disk-full', {}, mounting({ emptyDir: {} }), 0, 0],
+  ['disk-full', {}, EVICTED, 60_000, 0],
+  ['disk-full', {}, {}, 0, 1],
+  ['disk-full', {}, PROBED, 0, 1],
+  ['disk-full', {}, mounting(CLAIM, { readOnly: true }), 0, 1],
+  ['disk-full', {}, mounting({ emptyDir: { medium: 'Memory' } }), 0, 1],
+  ['disk-full', {}, mounting({ hostPath: { path: '/data' } }), 0, 1],
+  ['disk-stall', {}, mounting(CLAIM), 0, 0],
+  ['disk-stall', {}, PROBED, 0, 0],
+  ['disk-stall', {}, {}, 0, 1],
+  ['network-delay', { targets: APP, delayMs: 500 }, PROBED, 0, 0],
+  ['network-delay', { targets: APP, delayMs: 50 }, PROBED, 0, 1],
   ['node-pause', {}, PROBED, 30_000, 0],
   ['node-pause', {}, {}, 0, 1],
   ['network-loss', {}, PROBED, 0, 1],
@@ -108,15 +154,54 @@ test.each<[string, object, object, number, number]>([
   ['connection-refusal', { targets: APP, direction: 'out' }, PROBED, 0, 1],
   ['connection-reset', { targets: APP }, PROBED, 0, 1],
 ])(
-  'after %s %j of the pod %j, an exit %d ms later gives %d warnings',
+  'after %s %j of the pod %j, a kill for a probe %d ms later gives %d findings',
   async (type, sides, pod, ms, count) => {
-    const { exits, exit, inject, pass } = start();
+    const { exits, exit, inject, pass, kill } = start();
     await (await inject(type, sides))();
     await pass(ms);
+    kill();
     exit({}, pod);
     expect(await exits.describe()).toHaveLength(count);
   },
 );
+
+describe.each(['network-loss', 'pod-pause', 'disk-stall'])('%s can fail a probe', (type) => {
+  async function injected() {
+    const started = start();
+    await started.inject(type, type === 'disk-stall' ? {} : { targets: APP });
+    return started;
+  }
+
+  test.each([
+    [{ exitCode: 1 }, 1],
+    [{ exitCode: 0 }, 1],
+    [{ exitCode: 137, reason: 'OOMKilled' }, 1],
+    [{ exitCode: 137 }, 0],
+    [{ exitCode: 143 }, 0],
+  ])('without an Event, the exit %j gives %d findings', async (fields, count) => {
+    const { exits, exit, kill } = await injected();
+    kill('sidecar');
+    exit(fields, PROBED);
+    expect(await exits.describe()).toHaveLength(count);
+  });
+
+  test('an Event that arrives late explains its exit, and not the next one', async () => {
+    const { exits, exit, kill } = await injected();
+    exit({ exitCode: 0 }, PROBED);
+    await exits.describe();
+    kill();
+    expect(await exits.describe()).toEqual([]);
+    exit({ exitCode: 2, containerID: 'containerd://b' }, PROBED);
+    expect(await exits.describe()).toMatchObject([{ message: expect.stringContaining('code 2, which') }]);
+  });
+});
+
+test('a full disk explains a container that cannot start', async () => {
+  const { exits, exit, inject } = start();
+  await inject('disk-full');
+  exit({ exitCode: 128, reason: 'StartError' });
+  expect(await exits.describe()).toEqual([]);
+});
 
 test('a crash after a reboot is not explained by the power cut', async () => {
   const { exits, exit, inject, pass } = start();

@@ -34,7 +34,7 @@ function start(options = {}, exits: string[] = []) {
       hosts: ['h1'],
       containers: () => [],
       onChange: () => () => {},
-      exits: { describe: () => exits },
+      exits: { describe: () => exits.map((message) => ({ message, details: [] })) },
     },
     evidence: { markStart() {}, redactor, addTo: async (result: unknown) => result },
     jobs: new JobWatch(objects, [objectOf('Job', 'a'), objectOf('Job', 'b')]),
