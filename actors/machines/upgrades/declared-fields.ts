@@ -195,7 +195,11 @@ function hasFields(value: unknown): boolean {
 
 /** An empty input shows the types of defaults, as in `input.cents ?? 0`. */
 function initialContext(machine: AnyStateMachine): Data {
-  const empty = Object.defineProperty({}, 'object', { value: { spec: {}, metadata: UNKNOWN } });
+  // The real input may be no object. With this prototype, neither the input nor its text has a type.
+  const empty: unknown = Object.create(
+    { toString: () => UNKNOWN_TEXT },
+    { object: { value: { spec: {}, metadata: UNKNOWN } } },
+  );
   const probe = (input: unknown) => orElse(undefined, () => evaluate(machine, input, UNKNOWN));
   return probe(empty) ?? probe(UNKNOWN) ?? {};
 }

@@ -1,5 +1,5 @@
 // Deploys that add, remove, rename or retype the fields of a state or a context.
-import { defineHandlers, defineKind, renameStates, upgradeState } from 'troupe/actors';
+import { defineHandlers, defineKind, renameStates, upgradeState, withRetry } from 'troupe/actors';
 import { assign, createMachine, forwardTo } from 'xstate';
 import { CHECKED_RELEASE } from '../../../schemas/custom/definition.ts';
 import { startKinds } from '../../support/user-kinds.ts';
@@ -272,5 +272,16 @@ describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
     const { add, deploy } = await start({ cents: 0 });
     await expect(add({ total: 0 })).rejects.toThrow('running replicas can still store it');
     await deploy({ total: 0 });
+  });
+});
+
+test('a field that holds the whole input of a machine has no declared type', () => {
+  const child = machineOf(({ input }: any) => ({ id: input, next: input + 1, cents: input.cents ?? 0 }));
+  const machine = createMachine({}, { actors: { child, retried: withRetry(child) } });
+  expect((defineKind({ kind: 'Order', machine }) as any).fields().types).toMatchObject({
+    'child/id': '',
+    'child/next': '',
+    'child/cents': 'number',
+    'retried/input': '',
   });
 });
