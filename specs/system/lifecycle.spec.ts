@@ -187,7 +187,7 @@ test('a copy of a directory with a volume is refused, and its removal leaves the
     await run('down --volumes --yes');
     expect(String(await pod.readFile('/data/file'))).toBe('kept');
   } finally {
-    await troupe(['down --yes', '--volumes', '--yes', '--directory', cluster.directory]);
+    await troupe(['down', '--volumes', '--yes', '--directory', cluster.directory]);
     expect(await cluster.remove()).toEqual([]);
   }
 });
@@ -240,7 +240,7 @@ test('a simulated cluster runs without root and without /proc', async () => {
     await asUser('down --yes');
     expect(await leftovers(state)).toEqual([]);
   } finally {
-    await troupe(['down --yes', '--yes', '--directory', state]);
+    await troupe(['down', '--yes', '--directory', state]);
     fs.rmSync(home, { recursive: true });
   }
 });
