@@ -1,4 +1,5 @@
 // Describes what a whole restore does to the objects and volumes of a store.
+
 import { isUnchangedDefault } from '../../actors/access/default-roles.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
 import { recordOf } from '../../daemon/store/publications.ts';
@@ -6,6 +7,7 @@ import type { AffectedConsumer } from '../../daemon/store/restored-consumers.ts'
 import { isProvisioned, type VolumeChanges } from '../../daemon/store/restored-volumes.ts';
 import type { Snapshot } from '../../daemon/store/snapshot.ts';
 import { isConditionTrue } from '../../schemas/conditions.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 import { sameJson } from '../../schemas/json.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -114,6 +116,24 @@ export function consumerChanges(affected: readonly AffectedConsumer[]): string[]
   });
 }
 
+/**
+ * For members, where no consumer can go back: a pod runs on the later volume until its agent has returned, and would
+ * take the messages again. Errors: `SETUP`.
+ */
+export function refuseRewinds(
+  affected: readonly AffectedConsumer[],
+  { claims }: VolumeChanges,
+  location: string,
+): void {
+  const earlier = claims.filter(({ claim, to }) => to && affected.some((one) => one.claim === claim));
+  if (earlier.length === 0) return;
+  const names = new Set(affected.map(({ consumer }) => nameOf(consumer.metadata)));
+  const commands = earlier.map(({ claim, to }) => `  ${restoreCommand(claim.metadata, to)}${location}`);
+  const problem = `nothing was restored, because these consumers would skip messages: ${[...names].join(', ')}`;
+  const advice = 'Give their claims the volumes of the backup, which also sets them back, and restore again:';
+  throw new TroupeError('SETUP', [`${problem}.`, advice, ...commands].join('\n'));
+}
+
 /** `location` has the flags with which a client reaches the cluster. */
 export function volumeAdvice({ claims, newer }: VolumeChanges, location: string): string[] {
   const isNewer = ({ metadata }: PersistentVolume) =>
@@ -121,7 +141,7 @@ export function volumeAdvice({ claims, newer }: VolumeChanges, location: string)
   const commands = [
     ...claims.flatMap(({ from }) => (from && isProvisioned(from) && !isNewer(from) ? from : [])),
     ...newer.flatMap(({ volume, outcome }) => (outcome === 'released' ? volume : [])),
-  ].map((volume) => `  ${restoreCommand(volume)}${location}`);
+  ].map((volume) => `  ${restoreCommand(volume.spec?.claimRef, volume.metadata.name)}${location}`);
   const lines =
     commands.length > 0 ? ['To give a claim its later volume, once the cluster runs:', ...commands] : [];
   if (claims.some(({ isDeleted }) => isDeleted))
@@ -143,7 +163,9 @@ export async function ownVolumeAdvice(
     if (isProvisioned(volume) || volume.metadata.deletionTimestamp) continue;
     const file = await save(commands.length + 1, reservedManifest(volume));
     const isReplaced = claims.some(({ from, to }) => to && from?.metadata.name === volume.metadata.name);
-    const next = isReplaced ? ` && ${restoreCommand(volume)}${location}` : '';
+    const next = isReplaced
+      ? ` && ${restoreCommand(volume.spec?.claimRef, volume.metadata.name)}${location}`
+      : '';
     commands.push(`  troupe apply -f ${shellWord(file)}${location}${next}`);
   }
   return commands.length > 0
@@ -163,9 +185,9 @@ function reservedManifest({ apiVersion, kind, metadata, spec, status }: Persiste
   };
 }
 
-function restoreCommand({ metadata, spec }: PersistentVolume): string {
-  const [claim, namespace, volume] = [spec?.claimRef?.name, spec?.claimRef?.namespace, metadata.name].map(
-    (name = '') => shellWord(name),
+function restoreCommand(id: { name?: string; namespace?: string } | undefined, volumeName?: string): string {
+  const [claim, namespace, volume] = [id?.name, id?.namespace, volumeName].map((name = '') =>
+    shellWord(name),
   );
   return `troupe volume restore ${claim} -n ${namespace} --volume ${volume}`;
 }

@@ -28,7 +28,14 @@ import { requireConsent } from '../confirm.ts';
 import { snapshotWarnings } from '../doctor/recovery-checks.ts';
 import type { Session } from '../session.ts';
 import { holdLocalNode } from './local-node.ts';
-import { consumerChanges, objectLosses, ownVolumeAdvice, volumeAdvice, volumeLosses } from './losses.ts';
+import {
+  consumerChanges,
+  objectLosses,
+  ownVolumeAdvice,
+  refuseRewinds,
+  volumeAdvice,
+  volumeLosses,
+} from './losses.ts';
 import { lostStreamWarnings } from './lost-streams.ts';
 import { missingImageAdvice } from './missing-images.ts';
 import type { RestoreTarget } from './target.ts';
@@ -146,8 +153,10 @@ export class Replacement {
 
   #affectedConsumers(current: Snapshot, backup: Backup, volumes: VolumeChanges): AffectedConsumer[] {
     const affected = affectedConsumers(current, backup, volumes);
-    // On members, a pod runs on the later volume until its agent is back, and would take the messages again.
-    return this.#target.isRunning ? affected.map((one) => ({ ...one, position: undefined })) : affected;
+    if (!this.#target.isRunning) return affected;
+    refuseRewinds(affected, volumes, this.#target.clientFlags);
+    // What remains are claims that had no volume in the backup.
+    return affected.map((one) => ({ ...one, position: undefined }));
   }
 
   /** Call when the restore has succeeded. */

@@ -4,7 +4,7 @@ import { basename, join } from 'node:path';
 import { defaultRoles } from '../../../actors/access/default-roles.ts';
 import { encodeRecord, plainRecord } from '../../../actors/runtime/index.ts';
 import { recoveryChecks } from '../../../cli/doctor/recovery-checks.ts';
-import { objectLosses, volumeAdvice, volumeLosses } from '../../../cli/restore/losses.ts';
+import { objectLosses, refuseRewinds, volumeAdvice, volumeLosses } from '../../../cli/restore/losses.ts';
 import { readKeyFile } from '../../../daemon/nats-server/encryption.ts';
 import { readBackup, writeBackup } from '../../../daemon/store/backup-file.ts';
 import { clusterKey } from '../../../daemon/store/object-stream.ts';
@@ -208,4 +208,16 @@ test('doctor names a stream that has lost data, unless it is Ready', () => {
       cure: expect.stringContaining('troupe patch natsstream orders -n shop --type merge'),
     },
   ]);
+});
+
+test('members refuse a restore that would leave a consumer ahead of its volume, and name the way on', () => {
+  const [data, cache, consumer] = ['data', 'cache', 'booker'].map((name): any => ({
+    metadata: { name, namespace: 'shop' },
+  }));
+  const claims = [data, cache].map((claim) => ({ claim, from: undefined, to: 'pvc-1', isDeleted: false }));
+  const refuse = (affected: any[]) => () => refuseRewinds(affected, { claims, newer: [] }, ' --cluster prod');
+  expect(refuse([])).not.toThrow();
+  expect(refuse([{ consumer, claim: data, position: 8 }])).toThrow(
+    /would skip messages: shop\/booker\.\n.*\n {2}troupe volume restore data -n shop --volume pvc-1 --cluster prod$/,
+  );
 });
