@@ -18,6 +18,8 @@ export async function simNats(): Promise<Figure[]> {
       data: { id, user: 'ada', cents: id },
     })),
     runs: scaled(100),
+    // Its 30 s are a wait, and no cost of the test.
+    skip: ['outage'],
   });
   const start = performance.now();
   const { runs } = await testNats(settings);

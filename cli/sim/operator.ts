@@ -2,29 +2,27 @@
 import type { Command } from 'commander';
 import { shellWord } from '../../daemon/printed-command.ts';
 import { readManifests, withNamespace, withNamespaces } from '../../lab/check/input.ts';
-import { differenceText } from '../../lab/operator/expectation.ts';
 import { OPERATOR_FAULT_TYPES } from '../../lab/operator/faults.ts';
 import type { OperatorStep } from '../../lab/operator/options.ts';
-import {
-  type OperatorReport,
-  type OperatorRunResult,
-  testOperator,
-} from '../../lab/operator/test-operator.ts';
+import { type OperatorReport, operatorOutcome } from '../../lab/operator/test-operator.ts';
+import type { Outcome } from '../../lab/reports/test-error.ts';
+import { reportParagraphs } from '../../lab/reports/text.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { documentText } from '../print/output.ts';
 import type { Session } from '../session.ts';
 import { Progress } from '../up/progress.ts';
+import { declareVerdictFlags, deliver, EXIT_CODES_HELP, paragraphsText, prepareDelivery } from './deliver.ts';
 import { durationFlag, firstSeed, integerFlag, type RunFlags } from './flags.ts';
 import { localError } from './inputs.ts';
-import { paragraphsText, VERDICTS } from './output.ts';
 
 export interface OperatorFlags extends RunFlags {
   readonly step?: string[];
   readonly only?: string[];
   readonly ignore?: string[];
+  readonly accept?: string[];
+  readonly strict?: boolean;
   readonly idle?: string;
   readonly settle?: string;
   readonly timeout?: string;
@@ -33,21 +31,20 @@ export interface OperatorFlags extends RunFlags {
   readonly serviceAccount?: string;
 }
 
-const MAX_PRINTED_DIFFERENCES = 20;
-
 const HELP = `
-The operator gets KUBECONFIG, and the same path in place of {kubeconfig} in its arguments.
+The operator gets KUBECONFIG, the same path in place of {kubeconfig} in its arguments, and a HOME whose
+.kube/config is a copy of it.
 Fault types: ${OPERATOR_FAULT_TYPES.slice(0, 6).join(', ')},
 ${OPERATOR_FAULT_TYPES.slice(6).join(', ')}.
 
-Exit codes: 0 if every run ends like an undisturbed one, 1 if one differs, 2 for invalid input or no verdict.
+${EXIT_CODES_HELP}
 
 Examples:
   troupe sim operator -f crd.yaml -f sample.yaml -- node operator.js
   troupe sim operator -f app/ --step apply=v2.yaml --step delete=v2.yaml -- ./manager --kubeconfig {kubeconfig}`;
 
 export function declareOperator(sim: Command): void {
-  sim
+  const command = sim
     .command('operator')
     .description('Run your operator under API faults and restarts, and compare the final states')
     .usage('[options] -- COMMAND [args...]')
@@ -74,13 +71,14 @@ export function declareOperator(sim: Command): void {
       "NAMESPACE/NAME whose permissions the operator gets, or none (default: from the manifests' bindings)",
     )
     .option('--seed <number>', 'seed of the faults and the clusters (default: 1)')
-    .option('--idle <duration>', 'idle time after which the expected state passes (default: 2s)')
-    .option('--settle <duration>', 'idle time after which any state is final (default: 20s)')
+    .option('--idle <duration>', 'idle time that ends a step without a fault (default: 2s)')
+    .option('--settle <duration>', 'idle time after which a state is final (default: 20s)')
     .option('--timeout <duration>', 'real time after which a step ends without a verdict (default: 5m)')
     .option('--parallel <number>', 'number of runs at a time (default: 4)')
     .option('--nodes <number>', 'number of simulated nodes (default: 1)')
-    .option('-o, --output <format>', 'output format: json')
-    .addHelpText('after', HELP);
+    .option('--report <directory>', 'write HTML, JSON and JUnit reports to this directory')
+    .option('-o, --output <format>', 'output format: json, junit or html');
+  declareVerdictFlags(command).addHelpText('after', HELP);
 }
 
 /** Resolves to the exit code. */
@@ -91,15 +89,14 @@ export async function runOperator(
 ): Promise<number> {
   if (command.length === 0)
     throw new UsageError("the operator's command is required after --", 'sim operator');
-  if (flags.output !== undefined && flags.output !== 'json')
-    throw new UsageError(`invalid argument "${flags.output}" for "--output" flag: must be json`);
+  await prepareDelivery(flags);
   const { io, clock } = session;
   const progress = new Progress(io.stderr, clock).step('reading manifests');
-  let report: OperatorReport;
+  let outcome: Outcome<OperatorReport>;
   try {
     const steps: OperatorStep[] = [];
     for (const step of flags.step ?? []) steps.push(await readStep(session, step, flags));
-    report = await testOperator({
+    const options = {
       command,
       manifests: namespacesFirst(await readObjects(session, flags.filename ?? [], flags)),
       steps,
@@ -108,20 +105,23 @@ export async function runOperator(
       serviceAccount: flags.serviceAccount,
       only: flags.only,
       ignore: flags.ignore,
+      accept: flags.accept,
+      strict: flags.strict,
       idleMs: durationFlag('idle', flags.idle),
       settleMs: durationFlag('settle', flags.settle),
       timeoutMs: durationFlag('timeout', flags.timeout),
       parallel: integerFlag('parallel', flags.parallel, 1, 64),
       signal: io.signal,
       onProgress: progress.update,
-    });
+    };
+    outcome = await operatorOutcome(options, (id, seed) => `add --seed ${seed} --only ${shellWord(id)}`);
   } catch (error) {
     throw flagError(error) ?? localError(error);
   } finally {
     progress.done();
   }
-  io.stdout.write(flags.output ? documentText(report, 'json') : terminalReport(report));
-  return VERDICTS[report.verdict].code;
+  const varying = outcome.result.varyingFields.map((field) => `Varies without faults: ${field}`);
+  return deliver(session, outcome, flags, paragraphsText([varying, ...reportParagraphs(outcome.report)]));
 }
 
 async function readObjects(
@@ -158,40 +158,4 @@ function flagError(error: unknown): UsageError | undefined {
   const [, name] = /^options\.(only|ignore|settle|timeout|serviceAccount)(?:Ms)?$/.exec(String(option)) ?? [];
   const flag = name?.replace('Account', '-account');
   return flag ? new UsageError(`invalid argument for "--${flag}" flag: ${reason}`) : undefined;
-}
-
-function runLines(
-  { fault, outcome, step, differences, denials = [] }: OperatorRunResult,
-  seed: number,
-): string[] {
-  if (outcome === 'passed') return [];
-  if (outcome === 'not-reached') return [`Not reached: ${fault.id}`];
-  const omitted = differences.length - MAX_PRINTED_DIFFERENCES;
-  return [
-    `${outcome === 'failed' ? 'DIFFERS' : 'NEVER IDLE'}${step > 0 ? ` after step ${step}` : ''}: ${fault.description}`,
-    ...denials.map((denial) => `  RBAC: the operator ${denial}`),
-    ...differences.slice(0, MAX_PRINTED_DIFFERENCES).map((difference) => `  ${differenceText(difference)}`),
-    ...(omitted > 0 ? [`  and ${omitted} more; use -o json to see them`] : []),
-    `  To repeat it: add --seed ${seed} --only ${shellWord(fault.id)}`,
-  ];
-}
-
-function terminalReport({
-  verdict,
-  seed,
-  serviceAccount,
-  runs,
-  varyingFields,
-  warnings,
-}: OperatorReport): string {
-  const count = (outcome: string): number => runs.filter((run) => run.outcome === outcome).length;
-  const totals = `${count('passed')} of ${runs.length} faults passed, ${count('failed')} failed`;
-  return paragraphsText([
-    ...runs.map((run) => runLines(run, seed)),
-    [
-      ...varyingFields.map((field) => `Varies without faults: ${field}`),
-      ...warnings.map((warning) => `Warning: ${warning}`),
-    ],
-    [`${VERDICTS[verdict].word}: ${totals} (seed ${seed}${serviceAccount ? `, as ${serviceAccount}` : ''})`],
-  ]);
 }

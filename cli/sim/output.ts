@@ -1,17 +1,7 @@
-// Prints a report, and writes its files.
-import { access, constants, mkdir, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+// Validates the flags of a report.
+import { access, constants, mkdir } from 'node:fs/promises';
 import { UsageError } from '../errors.ts';
-import { documentText } from '../print/output.ts';
-import { oneLine } from '../print/table.ts';
-import type { Session } from '../session.ts';
-import { ERROR_EXIT_CODE, type RunFlags } from './flags.ts';
-
-export const VERDICTS = {
-  passed: { word: 'PASS', code: 0 },
-  failed: { word: 'FAIL', code: 1 },
-  inconclusive: { word: 'INCONCLUSIVE', code: ERROR_EXIT_CODE },
-};
+import type { RunFlags } from './flags.ts';
 
 /** Validates the output format and the report directory before the run starts. */
 export async function prepareOutput(
@@ -29,24 +19,4 @@ export async function prepareOutput(
   } catch (error) {
     throw new UsageError(`cannot write to the report directory "${report}": ${(error as Error).message}`);
   }
-}
-
-export async function writeReportFiles<T extends object>(
-  session: Session,
-  { report: directory }: RunFlags,
-  report: T,
-  { html, junit }: Record<'html' | 'junit', (report: T) => string>,
-): Promise<void> {
-  if (directory === undefined) return;
-  await writeFile(join(directory, 'report.html'), html(report));
-  await writeFile(join(directory, 'report.json'), documentText(report, 'json'));
-  await writeFile(join(directory, 'junit.xml'), junit(report));
-  session.warn(`Report: ${join(directory, 'report.html')}`);
-}
-
-export function paragraphsText(paragraphs: readonly (readonly string[])[]): string {
-  return paragraphs
-    .filter((lines) => lines.length > 0)
-    .map((lines) => `${lines.map(oneLine).join('\n')}\n`)
-    .join('\n');
 }

@@ -3,7 +3,7 @@ import { jetstream } from '@nats-io/jetstream';
 import { Kvm } from '@nats-io/kv';
 import { connect } from '@nats-io/transport-node';
 
-const nats = await connect({ servers: process.env.NATS_URL });
+const nats = await connect({ servers: process.env.NATS_URL, maxReconnectAttempts: -1 });
 const balances = await new Kvm(nats).open('balances');
 const consumer = await jetstream(nats).consumers.get('ORDERS', 'billing');
 

@@ -52,11 +52,12 @@ export function noteBacklog(burst: NatsRun, undisturbed: readonly History[]): vo
     const ackWaitMs = ack_wait / NANOS_PER_MS;
     const inTime = Math.max(1, Math.floor(ackWaitMs / workMs));
     if (prefetch <= inTime || !scope.isFirst(`backlog ${consumer}`)) continue;
-    // Without these two, the other faults show whether a redelivery does harm.
-    (settings.allowDuplicates || max_deliver > 0 ? scope.gaps : scope.warnings).add(
+    const text =
       `consumer ${consumer} delivers ${prefetch < Infinity ? `up to ${prefetch}` : 'all'} messages at once, ` +
-        `and the program handles one at a time in ${workMs} ms, so a backlog above ${inTime} outlasts the ack_wait ` +
-        `of ${ackWaitMs / 1_000} s; lower ${deliver_subject ? 'max_ack_pending' : 'the batch of its pull requests'}`,
-    );
+      `and the program handles one at a time in ${workMs} ms, so a backlog above ${inTime} outlasts the ack_wait ` +
+      `of ${ackWaitMs / 1_000} s; lower ${deliver_subject ? 'max_ack_pending' : 'the batch of its pull requests'}`;
+    // Without these two, the other faults show whether a redelivery does harm.
+    if (settings.allowDuplicates || max_deliver > 0) scope.addGap(text, `backlog:${consumer}`);
+    else scope.warnings.add(text);
   }
 }

@@ -9,6 +9,7 @@ import {
   isCoreMessage,
   MAX_ACK_WAIT_MS,
   type NatsFault,
+  PASSIVE_VERBS,
   planFaults,
   reorders,
   type StepTraits,
@@ -82,51 +83,65 @@ export class Baseline {
         memoryStreams.length === 0 ||
         (readsMemoryStream && point.id === 'message:1'),
     );
-    if (memoryStreams.length > 0)
-      scope.warnings.add(
-        `the server was not restarted${readsMemoryStream ? ' after the first message' : ''}, ` +
-          `because that deletes the memory streams ${memoryStreams.join(', ')}`,
-      );
     this.#noteUntested(settings, traits);
+    this.#noteUnseen(settings);
     if (!driver) for (const run of runs.slice(1)) this.#noteOrder(run, 'between runs without faults', true);
   }
 
-  #noteUntested({ messages = [], only = [], skip = [] }: Settings, traits: readonly StepTraits[]): void {
-    const { checkpoints, points, steps } = this.#runs[0]!;
+  #noteUntested({ only = [], skip = [] }: Settings, traits: readonly StepTraits[]): void {
+    const { points, steps, memoryStreams, readsMemoryStream } = this.#runs[0]!;
     const scope = this.#scope;
-    // A type that the user has asked for is a gap if it cannot be tested.
-    const untested = (type: NatsFault['type']): Set<string> =>
-      (only.length > 0 ? only.includes(type) : !skip.includes(type)) ? scope.gaps : scope.warnings;
-    const isTooLong = points.some(
-      ({ verb, ackWaitMs = 0 }) => DEPENDENCIES.includes(verb) && ackWaitMs > MAX_ACK_WAIT_MS,
-    );
-    if (isTooLong && !skip.includes('slow-dependency'))
-      untested('slow-dependency').add(
-        `slow-dependency was not tested with an ack_wait above ${MAX_ACK_WAIT_MS / 1_000} s`,
+    // A selected type is a gap if it cannot be tested. Without a name, skipping the type closes the gap.
+    const untested = (type: NatsFault['type'], text: string, name?: string): void => {
+      if (only.length > 0 ? only.includes(type) : !skip.includes(type))
+        scope.addGap(name ? text : `${text}, or skip ${type}`, name);
+      else if (!skip.includes(type)) scope.warnings.add(text);
+    };
+    const deletes = `because that deletes the memory streams ${memoryStreams.join(', ')}`;
+    if (readsMemoryStream)
+      scope.warnings.add(`the server was not restarted after the first message, ${deletes}`);
+    else if (memoryStreams.length > 0)
+      untested('server-restart', `the server was not restarted, ${deletes}; use file storage`);
+    if (points.some(({ verb, ackWaitMs = 0 }) => DEPENDENCIES.includes(verb) && ackWaitMs > MAX_ACK_WAIT_MS))
+      untested(
+        'slow-dependency',
+        `slow-dependency was not tested with an ack_wait above ${MAX_ACK_WAIT_MS / 1_000} s; lower it in the test`,
       );
     const unshared = unsharedWrite(points, steps);
-    if (unshared && unshared.step > 0 && !skip.includes('second-instance'))
-      untested('second-instance').add(
-        'second-instance was not tested: without a queue group or a durable pull consumer, ' +
-          `each instance may repeat ${unshared.noun}`,
+    if (unshared && unshared.step > 0)
+      untested(
+        'second-instance',
+        `second-instance was not tested, because each instance may repeat ${unshared.noun}; ` +
+          'use a queue group or a durable pull consumer',
       );
     if (!unshared && unsharedWrite(points, traits) && !skip.includes('second-instance'))
       scope.warnings.add('second-instance was not tested, because each process has its own consumer');
     const racy = !unsharedWrite(points, traits) && driverRace(points, steps);
-    if (racy && !skip.includes('second-instance'))
-      untested('second-instance').add(
+    if (racy)
+      untested(
+        'second-instance',
         `races between a driver's messages were not tested, and ${racy.noun} follows a read without a condition; ` +
           'use messages, or a conditional write',
+        'driver-race',
       );
-    const unseen = messages.flatMap(({ publish }, index) =>
-      publish && checkpoints[index + 1]!.arrivals === 0 ? [index + 1] : [],
-    );
-    if (unseen.length > 0)
-      scope.warnings.add(`these messages did not reach the program: ${unseen.join(', ')}`);
-    if (steps.some(({ isAtMostOnce }) => isAtMostOnce))
-      (steps.some(isCoreMessage) ? untested('disconnect') : scope.warnings).add(
-        'some input is delivered at most once, so a kill or a cut connection can lose it; that was not tested',
-      );
+    const losable = 'some input is delivered at most once, so a kill or a cut connection can lose it';
+    if (steps.some(isCoreMessage)) untested('disconnect', `${losable}; use a stream`, 'at-most-once');
+    else if (steps.some(({ isAtMostOnce }) => isAtMostOnce))
+      scope.warnings.add(`${losable}; that was not tested`);
+  }
+
+  #noteUnseen({ messages = [] }: Settings): void {
+    const { checkpoints, points } = this.#runs[0]!;
+    for (const [index, { publish }] of messages.entries()) {
+      const step = index + 1;
+      // A stream can pass a message on under another subject.
+      const hasWorked = points.some((one) => one.step === step && !PASSIVE_VERBS.includes(one.verb));
+      if (publish && checkpoints[step]!.arrivals === 0 && !hasWorked)
+        this.#scope.addGap(
+          `message ${step} did not reach the program; correct its subject ${publish}, or the consumer's filter`,
+          `no-hit:message:${step}`,
+        );
+    }
   }
 
   /** Warns of what a run shows although it has the expected results. */
@@ -139,7 +154,7 @@ export class Baseline {
     const array =
       reorders(run.injector.fault) && this.#orders.changedArray(ending.checkpoints.at(-1)!.results);
     if (array)
-      this.#scope.gaps.add(
+      this.#scope.addGap(
         `${array} changed under ${type}, but was not compared, because one of its items varies; ` +
           'move that item to a field, or ignore the array',
       );

@@ -4,7 +4,7 @@ import { connectedTo } from './real/descriptors.ts';
 import type { NatsRun } from './run.ts';
 import type { Reference } from './settler.ts';
 
-/** Kubernetes' default. A test that is not strict waits no longer than for any other work. */
+/** Kubernetes' default. */
 const GRACE_MS = 30_000;
 /** The time in which a shell or npm ends after the program that it has started. */
 const WRAPPER_MS = 500;
@@ -27,16 +27,15 @@ export class Deploy {
   async stop(instance: Instance): Promise<void> {
     const run = this.#run;
     const process = instance.process!;
-    const graceMs = run.settings.strict ? GRACE_MS : Math.min(GRACE_MS, run.settings.settleMs);
     const owners = connectedTo(process.members, instance.natsPorts);
     const hasEnded = (): boolean => !process.isAlive(owners);
     run.noteFault(instance.name, 'gets SIGTERM');
     instance.shutdown = { hasUnsubscribed: false };
     process.terminate(owners);
     const hasSurvived = !(await run.waitFor(hasEnded, HANDLER_MS));
-    if (!(await run.waitFor(hasEnded, graceMs))) {
+    if (!(await run.waitFor(hasEnded, GRACE_MS))) {
       run.noteFault(instance.name, 'is killed after its grace period');
-      run.scope.warnings.add(`the program still ran ${graceMs / 1_000} s after SIGTERM, and was killed`);
+      run.scope.warnings.add(`the program still ran ${GRACE_MS / 1_000} s after SIGTERM, and was killed`);
     } else if (!(await run.waitFor(() => !process.isAlive(), WRAPPER_MS))) {
       process.terminate();
       await run.waitFor(() => !process.isAlive(), run.settings.settleMs);

@@ -53,6 +53,8 @@ export function effective(entries: readonly Entry[]): Entry[] {
 export class Expectation {
   /** The places and fields that differ between the undisturbed runs. */
   readonly varying: Set<string>;
+  /** The places that are not compared at all, because their number of results varies, by label. */
+  readonly uncounted = new Map<string, Place>();
   /** For a serial order, the varying fields without their numbers, because they vary under any sequence. */
   readonly #numbered = new Set<string>();
   readonly #scope: Scope;
@@ -235,6 +237,7 @@ export class Expectation {
     const groups = this.#runs.map((run) => run.get(label) ?? []);
     if (groups.some(({ length }) => length !== groups[0]!.length)) {
       this.varying.add(label);
+      this.uncounted.set(label, groups.flat()[0]!.place);
       return;
     }
     const [first, ...others] = groups.map((group) => group.map((entry) => this.#fields(entry)));

@@ -1,5 +1,6 @@
 // Runs the program with one fault, and judges how the run ends.
 import { hasCode } from '../../schemas/errors.ts';
+import { MAX_ATTEMPTS_TO_REACH } from '../programs/runs.ts';
 import type { Baseline } from './baseline.ts';
 import type { Difference } from './expectation.ts';
 import { type NatsFault, reportedType } from './faults.ts';
@@ -7,7 +8,7 @@ import type { Journal } from './journal.ts';
 import type { Settings } from './options.ts';
 import type { NatsRunResult } from './result.ts';
 import { NatsRun } from './run.ts';
-import type { Scope } from './scope.ts';
+import type { Gap, Scope } from './scope.ts';
 import { type Comparison, MAX_ORDERS } from './serial-orders.ts';
 import { type Ending, performSteps } from './steps.ts';
 import { exhaustion } from './undisturbed.ts';
@@ -16,6 +17,8 @@ const MAX_DIFFERENCES = 100;
 const ORDERS_GAP =
   `it has too many orders to try (more than ${MAX_ORDERS}), or one did not finish; ` +
   'send fewer messages, which can come in any order';
+const ABRUPT_GAP =
+  'the program ends at once on SIGTERM, so a deploy loses input that is delivered at most once; drain, or skip deploy';
 /** Why a program repeats work under the faults that do not force it to. */
 const AVOIDABLE: Partial<Record<NatsFault['type'], string>> = {
   burst: 'a backlog outlasts ack_wait, or work is retried',
@@ -41,19 +44,20 @@ async function judge(
   baseline: Baseline,
   settings: Settings,
   scope: Scope,
-  isRepeat = false,
+  { attempt = 1, isRepeat = false } = {},
 ): Promise<NatsRunResult> {
   const { id, type, description } = fault;
   const watch = scope.tracesFaults ? 'strace' : undefined;
-  const run = new NatsRun(settings, scope, { fault, watch, compensatesOverload: true });
+  const mode = { fault, watch, compensatesOverload: true, waitsForFault: attempt > 1 };
+  const run = new NatsRun(settings, scope, mode);
   const ending = await performSteps(run, baseline.references)
     .catch((error: unknown) => {
       if (!hasCode(error, 'TIMEOUT')) throw error;
-      scope.warnings.add(`${id}: ${error.details.reason}`);
+      scope.addGap(`under ${id}, ${error.details.reason}; end its loop, or raise --timeout`, undefined, id);
     })
     .finally(() => noteLeftConsumers(run))
     .finally(() => run[Symbol.asyncDispose]());
-  if (run.firstExit) scope.warnings.add(`under ${type}, the program ${run.firstExit} and was started again`);
+  noteExits(run);
   const result = {
     fault: { id, type: reportedType(type), description },
     exits: run.exits,
@@ -64,13 +68,13 @@ async function judge(
   const comparison = await baseline.compare(ending, run);
   const differences = [...ending.problems, ...comparison.differences];
   if (run.injector.hitStep === undefined) {
-    const [first] = differences;
-    if (first)
-      scope.warnings.add(`${first.object} differed in a run before its fault; fix the race, or ignore it`);
+    if (attempt < MAX_ATTEMPTS_TO_REACH && differences.length === 0)
+      return judge(fault, baseline, settings, scope, { attempt: attempt + 1, isRepeat });
+    scope.addGap(unreachedText(id, differences), `no-hit:${id}`, id);
     return { ...result, outcome: 'not-reached' };
   }
   if ((comparison.gap || comparison.isUndecided) && ending.problems.length === 0) {
-    scope.gaps.add(undecidedText(id, comparison));
+    scope.addGap(undecidedText(id, comparison), `not-judged:${id}`, id);
     return { ...result, outcome: comparison.gap ? 'passed' : 'not-reached' };
   }
   const exhausted = run.history.exhausted.filter(({ name }) => !baseline.exhausted.has(name)).map(exhaustion);
@@ -82,7 +86,7 @@ async function judge(
     return { ...result, outcome: 'passed' };
   }
   if (!isRepeat && run.overload.lastMs !== undefined && run.deliveries.hasExpiredAtWork) {
-    const repeat = await judge(fault, baseline, settings, scope, true);
+    const repeat = await judge(fault, baseline, settings, scope, { attempt, isRepeat: true });
     if (repeat.outcome !== 'failed')
       scope.warnings.add(`${id} failed once on an overloaded computer, but not when it was repeated`);
     return repeat;
@@ -95,7 +99,7 @@ async function judge(
   }
   const gap = gapOf(run, differences[0]!);
   if (gap) {
-    scope.gaps.add(gap);
+    scope.addGap(gap.message, gap.name);
     return { ...result, outcome: 'passed' };
   }
   return {
@@ -105,8 +109,19 @@ async function judge(
   };
 }
 
+const unreachedText = (id: string, [first]: readonly Difference[]): string =>
+  first
+    ? `${id} was not reached, because ${first.object} differed before it (${first.message}); fix the race, or ignore it`
+    : `${id} was not reached in ${MAX_ATTEMPTS_TO_REACH} runs; raise --idle, or give each run the same work`;
+
 const undecidedText = (id: string, { differences: [first], gap = ORDERS_GAP }: Comparison): string =>
   `${id} was not judged, because ${gap}. ${first!.object}: ${first!.message}`;
+
+function noteExits({ scope, injector, unexpectedExit, exitAfterFault }: NatsRun): void {
+  scope.unexpectedExit ??= unexpectedExit;
+  if (exitAfterFault)
+    scope.warnings.add(`under ${injector.fault!.type}, the program ${exitAfterFault} and was started again`);
+}
 
 function noteRepeatedRequests({ client, scope }: NatsRun): void {
   if (client.requests.some(({ attempts }) => attempts > 1))
@@ -125,12 +140,16 @@ function noteLeftConsumers({ store, traffic, scope }: NatsRun): void {
 }
 
 /** The gap to report instead of a failure, if a correct program can have this difference. */
-function gapOf({ injector, deploy, client }: NatsRun, { object, message }: Difference): string | undefined {
-  const { description, gap } = injector.fault!;
-  if (gap) return `the program does not recover when ${description} (${object}: ${message}); ${gap}`;
+function gapOf({ injector, deploy, client }: NatsRun, { object, message }: Difference): Gap | undefined {
+  const { id, description, gap } = injector.fault!;
+  if (gap)
+    return {
+      message: `the program does not recover when ${description} (${object}: ${message}); ${gap}`,
+      name: `no-recovery:${id}`,
+    };
   // Without shutdown code, SIGTERM is a kill, under which no program can keep such a message.
   return deploy.wasAbrupt && client.steps.some((one, step) => one.isAtMostOnce && injector.affects(step))
-    ? 'the program ends at once on SIGTERM, so a deploy loses input that is delivered at most once'
+    ? { message: ABRUPT_GAP }
     : undefined;
 }
 
@@ -160,10 +179,15 @@ function noteExcused(run: NatsRun, { checkpoints }: Ending, { references }: Base
   if (!repeated) return;
   const rewatched = history.rewatchedSteps.size > 0 && repeatedOutside(run.interruptedSteps);
   if (rewatched)
-    scope.gaps.add(`${rewatched} gets finished work again when a new watch reads the bucket's keys`);
+    scope.addGap(
+      `${rewatched} gets finished work again when a new watch reads the bucket's keys; ` +
+        'store the last revision, or send an idempotency key',
+      'new-watch',
+    );
   if (run.driver && history.hasReplayed)
-    scope.gaps.add(
+    scope.addGap(
       `${repeated} got duplicates after a stream was read again; to judge them, use messages and no driver`,
+      'driver-duplicates',
     );
   const cause = AVOIDABLE[type];
   if (cause) scope.warnings.add(`under ${type}, ${repeated} gets allowed duplicates, because ${cause}`);

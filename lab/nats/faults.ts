@@ -136,6 +136,8 @@ export const MAX_ACK_WAIT_MS = 60_000;
 /** Clients give a JetStream request up after this time, so a later reply is a lost one. */
 const JETSTREAM_TIMEOUT_MS = 5_000;
 export const DEPENDENCIES: readonly Verb[] = ['request', 'http', 'fetch'];
+/** What occurs also if no input reaches the program. */
+export const PASSIVE_VERBS: readonly Verb[] = ['message', 'get', 'list', 'fetch'];
 const WRITES: readonly Verb[] = ['put', 'store', 'publish', 'http'];
 
 const VERBS: Record<FaultType, readonly Verb[]> = {
@@ -163,7 +165,7 @@ const VERBS: Record<FaultType, readonly Verb[]> = {
 const DEFAULT_OUTAGE = '30s';
 const MAX_OUTAGE_MS = 3_600_000;
 
-/** The fault for `outage` or `outage:DURATION`. It takes real time, so it runs only if `only` names it. */
+/** The fault for `outage` or `outage:DURATION`. It takes real time, because the timers of the client decide. */
 export function outageOf(name: string): NatsFault | undefined {
   const [isOutage, duration = DEFAULT_OUTAGE] = /^outage(?::(.+))?$/.exec(name) ?? [];
   const durationMs = parseDuration(duration) ?? 0;

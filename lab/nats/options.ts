@@ -17,6 +17,7 @@ import {
   text,
 } from '../../schemas/options.ts';
 import { withDefaults } from '../programs/runs.ts';
+import { VERDICT_RULES } from '../reports/verdict.ts';
 import { FAULT_TYPES, type NatsFaultSubtype, type NatsFaultType, outageOf } from './faults.ts';
 import { payloadOf } from './protocol.ts';
 
@@ -106,7 +107,9 @@ export interface NatsTestConfig<Subtype extends NatsFaultSubtype = never> {
   readonly allowDuplicates?: boolean | readonly string[];
   /** The test leaves these results, sockets and files out. Each is `NAME` or `NAME:field.path`. Default: none. */
   readonly ignore?: readonly string[];
-  /** If true, a gap fails the test, such as a socket or a file that it does not compare. Default: false. */
+  /** The names of findings and gaps that are intended. The report gives each name. Default: none. */
+  readonly accept?: readonly string[];
+  /** If false, a gap and an exit that no fault caused are only warnings. Default: true. */
   readonly strict?: boolean;
   /** The test does not inject faults of these types. Default: none. */
   readonly skip?: readonly (NatsFaultType | Subtype)[];
@@ -125,7 +128,7 @@ export interface NatsTestOptions<Subtype extends NatsFaultSubtype = never> exten
   readonly seed?: number;
   /** The test makes at most this many runs with a fault. If there are more faults, it runs a sample. Default: 100. */
   readonly runs?: number;
-  /** The test injects only the faults with these types or IDs. Default: all faults except `outage`. */
+  /** The test injects only the faults with these types or IDs. Default: all faults. */
   readonly only?: readonly string[];
   /** In a run without faults, a message counts as finished when the program has been idle this long. Default: 1,000. */
   readonly idleMs?: number;
@@ -246,7 +249,7 @@ export const NATS_TEST_CONFIG = fields<NatsTestConfig>({
     (value) => typeof value === 'boolean' || isStrings(value),
   ),
   ignore: arrayOf(matching('of the form NAME or NAME:field.path', /^[^\s:]+(:.+)?$/)),
-  strict: ofType('boolean'),
+  ...VERDICT_RULES,
   skip: arrayOf(oneOf(...FAULT_TYPES)),
 });
 

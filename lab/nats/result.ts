@@ -1,5 +1,6 @@
 // What `testNats` reports.
-import type { Outcome, Verdict } from '../programs/runs.ts';
+import type { Outcome, UnexpectedExit } from '../programs/runs.ts';
+import type { Judgement } from '../reports/verdict.ts';
 import type { NatsFaultType } from './faults.ts';
 
 export interface NatsDifference {
@@ -28,7 +29,7 @@ export interface NatsEvent {
 }
 
 export interface NatsRunResult {
-  /** The type `none` is a run without faults that already fails, or with the ID `strict`, the gaps of the test. */
+  /** The type `none` is a run without faults that already fails. */
   readonly fault: {
     readonly id: string;
     /** It is `kill` for the deploys, `redelivery` for `slow-dependency`, and `disconnect` for `outage`. */
@@ -36,8 +37,8 @@ export interface NatsRunResult {
     readonly description: string;
   };
   /**
-   * `not-reached`: the step of the fault did not occur, or the run has too many serial orders to judge, which is a gap.
-   * `timed-out`: the program was never idle.
+   * `not-reached`: the step of the fault did not occur, or the run has too many serial orders to judge.
+   * `timed-out`: the program was never idle. Both are gaps.
    */
   readonly outcome: Outcome;
   readonly differences: readonly NatsDifference[];
@@ -47,11 +48,11 @@ export interface NatsRunResult {
   readonly exits: number;
 }
 
-export interface NatsReport {
-  /** `inconclusive`: no run failed, but one timed out or no fault was reached. */
-  readonly verdict: Verdict;
+export interface NatsReport extends Judgement {
   readonly seed: number;
   readonly runs: readonly NatsRunResult[];
+  /** The first exit of the program that no fault caused. */
+  readonly unexpectedExit?: UnexpectedExit;
   /** The IDs of the faults that the sample left out. */
   readonly notSampled: readonly string[];
   /** What was not compared, with the reason. */

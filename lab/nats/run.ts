@@ -1,6 +1,7 @@
 // The parts of one run: its server, the program's processes, and what observes and disturbs them.
 import { systemClock } from '../../messaging/system/clock.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import type { UnexpectedExit } from '../programs/runs.ts';
 import { Client } from './client.ts';
 import { Deliveries } from './deliveries.ts';
 import { Deploy } from './deploy.ts';
@@ -39,6 +40,8 @@ export interface RunMode {
   readonly compensatesOverload?: boolean;
   /** Whether the program gets the settle time before the step of the fault, in which it can save its position. */
   readonly pausesBeforeFault?: boolean;
+  /** Whether the steps before the fault last longer than without faults, so that work on a timer occurs again. */
+  readonly waitsForFault?: boolean;
   /** Whether messages get other sequence numbers than in other runs. */
   readonly shiftsSequences?: boolean;
 }
@@ -69,7 +72,9 @@ export class NatsRun {
   stalled: Instance | undefined;
   /** How often the program exited by itself. */
   exits = 0;
-  firstExit: string | undefined;
+  /** How it first exited after the fault, and before it. */
+  exitAfterFault: string | undefined;
+  unexpectedExit: UnexpectedExit | undefined;
   /** The stand-in that `{http}` names in messages, which any instance can get. */
   readonly #http = httpStandIn((call) =>
     this.traffic.onHttp(this.traffic.lastReceiver ?? this.instances[0]!, call),
@@ -174,9 +179,14 @@ export class NatsRun {
     return command;
   }
 
-  problemsOf({ name, process }: Instance): Difference[] {
+  lastOutputOf({ process }: Instance): string {
+    return this.scope.values.redact(process!.output).trim().slice(-OUTPUT_CHARACTERS);
+  }
+
+  problemsOf(instance: Instance): Difference[] {
+    const { name, process } = instance;
     if (process!.hasSucceeded) return [];
-    const output = this.scope.values.redact(process!.output).trim().slice(-OUTPUT_CHARACTERS);
+    const output = this.lastOutputOf(instance);
     return [
       {
         type: 'command-failed',

@@ -1,6 +1,7 @@
 // Decides which places and fields the runs of a test compare, and collects what the test could not judge.
 import { systemClock } from '../../messaging/system/clock.ts';
 import { groupBy } from '../../schemas/group-by.ts';
+import type { UnexpectedExit } from '../programs/runs.ts';
 import type { Settings } from './options.ts';
 import { globMatches, holdsOneValue, isNamedBy, labelOf, type Place } from './places.ts';
 import type { Target } from './real/descriptors.ts';
@@ -16,13 +17,21 @@ const SHORT_NUMBER = /(?<=[./_-])\d{1,3}(?![a-z0-9])/gi;
 /** Leaves the stream out, because a subject can be written before the run has seen the stream that stores it. */
 const keyOf = ({ sort, group, name }: Place): string => `${sort === 'stream' ? '' : group} ${name}`;
 
+/** Something that the test did not test, or could not judge. */
+export interface Gap {
+  readonly message: string;
+  /** What `accept` calls it. A gap that only a change of the test should close has none. */
+  readonly name?: string;
+  /** The fault whose run has no result. */
+  readonly faultId?: string;
+}
+
 export class Scope {
   readonly values: Values;
   /** What is not compared, with the reason. */
   readonly notes = new Set<string>();
   readonly warnings = new Set<string>();
-  /** The warnings that fail a strict test. */
-  readonly gaps = new Set<string>();
+  unexpectedExit: UnexpectedExit | undefined;
   /** Whether runs with a fault are traced. They are not if the test has a dump, or has that gap already. */
   tracesFaults = false;
   /** The sockets and files that the program has used in runs with a fault, by name. */
@@ -30,6 +39,7 @@ export class Scope {
   /** The address with NATS' default port to which the program has tried to connect. */
   fixedAddress: string | undefined;
   readonly #settings: Settings;
+  readonly #gaps = new Map<string, Gap>();
   readonly #topics = new Set<string>();
   readonly #usedPatterns = new Set<string>();
   readonly #writtenOnce = new Set<string>();
@@ -45,6 +55,15 @@ export class Scope {
       ...process.env,
       ...env,
     });
+  }
+
+  get gaps(): Gap[] {
+    return [...this.#gaps.keys()].sort().map((message) => this.#gaps.get(message)!);
+  }
+
+  addGap(text: string, name?: string, faultId?: string): void {
+    const message = this.values.withoutSecrets(text);
+    this.#gaps.set(message, { message, name: name && this.values.withoutSecrets(name), faultId });
   }
 
   /** Whether no run has reported on this topic yet. */

@@ -9,6 +9,7 @@ import type { Request } from './client.ts';
 import { consumerOf } from './deliveries.ts';
 import type { Difference, Expectation } from './expectation.ts';
 import { reorders } from './faults.ts';
+import type { Instance } from './instance.ts';
 import { type Entry, RUN_LIMITS } from './journal.ts';
 import { labelOf } from './places.ts';
 import { mayBeError } from './replies.ts';
@@ -21,6 +22,10 @@ const MARGIN_MS = { undisturbed: 15, disturbed: 90 };
 const MAX_ATTEMPTS = 8;
 const RETRY_MS = 1_000;
 const MAX_RESTART_DELAY_MS = 4_000;
+/** How often a program is started again before any fault. */
+const MAX_EARLY_RESTARTS = 2;
+/** The shortest default timeout of a client's connection. */
+const CONNECT_TIMEOUT_MS = 2_000;
 
 /** What the undisturbed runs have in common at the end of a step. */
 export interface Reference {
@@ -54,12 +59,16 @@ export class Settler {
   #dumped = { activity: -1, dueMs: 0 };
   /** Whether the step must end with the whole idle time, because the program may have work that no proxy sees. */
   #needsIdle = false;
+  /** How long the proxies and the program have waited for a CPU before its first operation. */
+  readonly #startDelayMs = { proxies: 0, program: 0 };
+  /** Whether the program has exited before any fault, and is not started again. */
+  #staysDown = false;
 
   constructor(run: NatsRun) {
     this.#run = run;
   }
 
-  /** Errors: `TIMEOUT`; `SETUP` if the program exits without a fault. */
+  /** Errors: `TIMEOUT`; `SETUP` if the program does not start. */
   async settle(reference?: Reference, isLast = false): Promise<void> {
     const run = this.#run;
     const { timeoutMs, dump, allowDuplicates } = run.settings;
@@ -89,6 +98,8 @@ export class Settler {
           `wrote more than ${RUN_LIMITS.operations} messages or ${RUN_LIMITS.bytes} bytes`,
         );
       await this.#supervise();
+      this.isStuck ||= this.#staysDown;
+      if (this.#staysDown) return;
     } while (run.injector.inProgress || this.#act(reference) || !this.#isFinished(reference, isLast));
   }
 
@@ -165,7 +176,9 @@ export class Settler {
       Math.max(TICK_MS.min, this.#quietMs / 3),
       TICK_MS.max / (run.mode.extendsAckWait ? 4 : 1),
     );
+    const dueMs = this.#clock.monotonic() + tickMs;
     await this.#clock.sleep(tickMs);
+    if (run.traffic.points.length === 0) this.#noteStartDelay(this.#clock.monotonic() - dueMs);
     await run.server.port;
     run.throwIfFailed();
     if (run.mode.extendsAckWait) run.deliveries.extend();
@@ -206,6 +219,15 @@ export class Settler {
     this.#differences = reference?.expectation.differences({ ...results, doubtfulSteps: undefined }) ?? [];
   }
 
+  #noteStartDelay(lateMs: number): void {
+    const delays = this.#startDelayMs;
+    delays.proxies += lateMs;
+    delays.program = Math.max(
+      delays.program,
+      ...this.#run.instances.map(({ process }) => process!.cpuWaitMs),
+    );
+  }
+
   /** Reads the dump when the step could end, and again while it does not. */
   async #dumpIfDue(reference: Reference | undefined): Promise<boolean> {
     const { settings, journal, dump } = this.#run;
@@ -235,23 +257,37 @@ export class Settler {
       if (isAstray && run.scope.fixedAddress && (ending || this.#isQuietFor(2 * run.settings.idleMs)))
         throw run.notConnected(instance);
       if (ending === undefined || run.hasFinished(instance)) continue;
-      // On a busy computer, a client's first connection can time out.
-      const mayRetry = run.injector.fault || (run.traffic.points.length === 0 && !hasSucceeded);
-      if (run.injector.hitStep === undefined && !(mayRetry && run.exits < 2))
-        throw isAstray ? run.notConnected(instance) : run.failure('SETUP', ending, instance);
+      if (run.injector.hitStep === undefined) this.#noteEarlyExit(instance);
+      if (this.#staysDown) return;
       // A supervisor takes exit code 0 to mean that the program wants to stay down.
       if (hasSucceeded && !wasKilled && !instance.wasRefused) continue;
       if (this.#quietMs < Math.min(100 * (2 ** run.exits - 1), MAX_RESTART_DELAY_MS)) continue;
       // Any exit is a correct answer to a failed first connection.
       if (!wasKilled && !instance.wasRefused) {
         run.exits += 1;
-        run.firstExit ??= ending;
+        if (run.injector.hitStep !== undefined) run.exitAfterFault ??= ending;
         run.journal.event({ actor: instance.name, text: `${ending}, and is started again` });
         run.client.expectNoReply();
       }
       run.journal.activity += 1;
       instance.launch(run.settings);
     }
+  }
+
+  /** Errors: `SETUP` if a run without a fault cannot start the program. */
+  #noteEarlyExit(instance: Instance): void {
+    const run = this.#run;
+    const { ending, hasSucceeded } = instance.process!;
+    const isStarting = run.traffic.points.length === 0;
+    this.#staysDown = hasSucceeded || run.exits >= MAX_EARLY_RESTARTS;
+    if (isStarting && this.#staysDown && !run.injector.fault)
+      throw instance.hasConnected ? run.failure('SETUP', ending!, instance) : run.notConnected(instance);
+    // On a busy computer, a client's first connection or request can time out.
+    if (isStarting && this.#startDelayMs.proxies + this.#startDelayMs.program >= CONNECT_TIMEOUT_MS)
+      run.scope.warnings.add(
+        `the program ${ending} while it started on an overloaded computer; lower --parallel`,
+      );
+    else run.unexpectedExit ??= { ending: ending!, output: run.lastOutputOf(instance) };
   }
 
   #isQuietFor(ms: number): boolean {
@@ -267,7 +303,9 @@ export class Settler {
 
   /** The quiet time after which the expected results are final. */
   #finalWaitMs(reference: Reference | undefined): number {
-    return Math.max(this.#shortWaitMs(reference), this.#needsIdle ? this.#run.settings.idleMs : 0);
+    const { mode, injector, settings } = this.#run;
+    if (mode.waitsForFault && injector.hitStep === undefined) return 2 * settings.idleMs;
+    return Math.max(this.#shortWaitMs(reference), this.#needsIdle ? settings.idleMs : 0);
   }
 
   /** The quiet time after which the program has given a message or a request up. It exceeds clients' timeouts. */

@@ -82,7 +82,7 @@ export async function performSteps(
   const unfinished = settler.isStuck ? settler.unfinished(references[journal.step]) : [];
   const isComplete = !settler.isStuck && !hasGap(run, settler) && journal.step === inputs.length;
   const commands = [run.driver, check && isComplete && !order && (await run.runCommand('check'))];
-  const failed = commands.flatMap((command) => (command ? run.problemsOf(command) : []));
+  const failed = commands.flatMap((one) => (one && !one.isRunning ? run.problemsOf(one) : []));
   if (settings.dump && settler.isStuck) {
     await run.dump.read();
     checkpoints[journal.step] = checkpointOf(run, settler);

@@ -2,8 +2,12 @@
 import { systemClock } from '../../messaging/system/clock.ts';
 import { refuse } from '../../schemas/options.ts';
 import { canSeeThreads } from '../programs/process.ts';
-import { runAll, verdictOf } from '../programs/runs.ts';
+import { runAll, unselectedTexts } from '../programs/runs.ts';
+import { type NatsEvidence, natsReport, type ReplayLine } from '../reports/nats-report.ts';
+import { type Outcome, passedResult } from '../reports/test-error.ts';
+import { judge, judgementOf } from '../reports/verdict.ts';
 import { Baseline } from './baseline.ts';
+import type { Expectation } from './expectation.ts';
 import { evidence, runFault } from './fault-run.ts';
 import { includedTypes, type NatsFault, type NatsFaultSubtype, outageOf, sampleFaults } from './faults.ts';
 import { hasInput, type NatsTestOptions, type Settings, settingsOf } from './options.ts';
@@ -13,33 +17,53 @@ import { NatsRun } from './run.ts';
 import { Scope } from './scope.ts';
 import { runWithoutFaults } from './undisturbed.ts';
 
-/** A test waits for a longer `ack_wait` only on request, because its caller may have a timeout. */
-const SHORT_ACK_WAIT_MS = 10_000;
 const NO_FAULT = {
   id: 'none',
   type: 'none',
   description: 'no fault is injected, and the program already fails',
 } as const;
-const STRICT = { id: 'strict', type: 'none', description: 'the test is strict, and has gaps' } as const;
 
 /**
- * Runs a NATS program, written in any language, on a real nats-server with one fault at each step. Errors:
- * `BAD_REQUEST` for an invalid option; `SETUP` or `TIMEOUT` if the program does not work without faults.
+ * Runs a NATS program, written in any language, on a real nats-server with one fault at each step. Rejects with a
+ * `TestError` unless the test passes. Other errors: `BAD_REQUEST` for an invalid option; `SETUP` or `TIMEOUT` if the
+ * program cannot be tested without faults.
  *
  * @example
  * ```ts
- * const report = await testNats({
+ * await testNats({
  *   command: ['node', 'worker.js'],
  *   streams: [{ name: 'ORDERS', subjects: ['orders.*'], consumers: [{ durable_name: 'worker' }] }],
  *   messages: [{ publish: 'orders.new', data: { id: 1 } }],
  * });
- * expect(report.verdict).toBe('passed');
  * ```
  */
 export async function testNats(options: NatsTestOptions<NatsFaultSubtype>): Promise<NatsReport> {
+  return passedResult(
+    await natsOutcome(options, (id) => (id ? `add only: ['${id}']` : 'run the test again')),
+  );
+}
+
+export async function natsOutcome(
+  options: NatsTestOptions<NatsFaultSubtype>,
+  replay: ReplayLine,
+): Promise<Outcome<NatsReport>> {
   const settings = settingsOf(options);
-  const { seed, onProgress } = settings;
   const scope = new Scope(settings);
+  const found = await runTest(settings, scope);
+  const { unexpectedExit, values } = scope;
+  const all = {
+    seed: settings.seed,
+    ...found,
+    ...(unexpectedExit && { unexpectedExit }),
+    notCompared: found.notCompared.map((text) => values.withoutSecrets(text)),
+    warnings: found.warnings.map((text) => values.withoutSecrets(text)),
+  };
+  const report = judge(natsReport(all, scope.gaps, replay), settings);
+  return { report, result: { ...judgementOf(report), ...all, warnings: report.warnings } };
+}
+
+async function runTest(settings: Settings, scope: Scope): Promise<Omit<NatsEvidence, 'seed'>> {
+  const { seed, onProgress } = settings;
   onProgress?.('running without faults');
   // The control run is older than every other run, so it has seen each timer that they see.
   const buckets = settings.buckets?.map((bucket) => ({ ...bucket, values: {} }));
@@ -62,67 +86,73 @@ export async function testNats(options: NatsTestOptions<NatsFaultSubtype>): Prom
       exits: 0,
       ...evidence(broken.problems, broken.journal, scope),
     } as const;
-    return { verdict: 'failed', seed, runs: [run], notSampled: [], notCompared: [], warnings: [] };
+    return { runs: [run], notSampled: [], notCompared: [], warnings: [] };
   }
   const baseline = new Baseline(undisturbed, scope, settings);
-  const selected = [...selectFaults(baseline.faults, settings, scope), ...selectOutages(settings, scope)];
+  const selected = [...selectFaults(baseline.faults, settings, scope), ...selectOutages(settings)];
+  for (const text of unselectedTexts(settings.only ?? [], selected)) scope.addGap(text);
   const faults = sampleFaults(selected, settings.runs, seed);
+  const runs = await runFaults(faults, baseline, settings, scope);
+  const { expectation } = baseline.references.at(-1)!;
+  noteUncompared(expectation, settings, scope);
+  const varying = [...expectation.varying].map((name) => `${name}: varies without faults`);
+  return {
+    runs,
+    notSampled: selected.filter((fault) => !faults.includes(fault)).map(({ id }) => id),
+    notCompared: [...varying, ...scope.notes, ...scope.backgroundNotes].sort(),
+    warnings: [
+      ...(canSeeThreads() ? [] : ['without /proc, a program that waits for a CPU counts as idle']),
+      ...[...scope.warnings].sort(),
+      ...scope.unusedPatterns.map((pattern) => `the pattern "${pattern}" matched nothing`),
+    ],
+  };
+}
+
+/** The faults that take real time start first, so that the others run meanwhile. */
+async function runFaults(
+  faults: readonly NatsFault[],
+  baseline: Baseline,
+  settings: Settings,
+  scope: Scope,
+): Promise<NatsRunResult[]> {
+  const rankOf = ({ type }: NatsFault): number => (type === 'outage' || type === 'slow-dependency' ? 0 : 1);
+  const queue = faults.toSorted((a, b) => rankOf(a) - rankOf(b));
   const counts = { done: 0, failed: 0 };
   const showProgress = (): void =>
-    onProgress?.(`${counts.done} of ${faults.length} faults, ${counts.failed} failed`);
+    settings.onProgress?.(`${counts.done} of ${faults.length} faults, ${counts.failed} failed`);
   showProgress();
-  const runs = await runAll(faults, settings, async (fault, own) => {
+  const results = await runAll(queue, settings, async (fault, own) => {
     const result = await runFault(fault, baseline, own, scope);
     counts.done += 1;
     if (result.outcome === 'failed') counts.failed += 1;
     showProgress();
     return result;
   });
-  const varying = [...baseline.references.at(-1)!.expectation.varying].map(
-    (name) => `${name}: varies without faults`,
-  );
-  if (settings.dump && varying.some((text) => /^dump(:|, the value)/.test(text)))
-    scope.gaps.add('the rows of the dump vary without faults; give each run its own data with {run-name}');
+  return faults.map((fault) => results[queue.indexOf(fault)]!);
+}
+
+function noteUncompared({ varying, uncounted }: Expectation, { dump }: Settings, scope: Scope): void {
+  if (dump && [...varying].some((name) => /^dump($|, the value)/.test(name)))
+    scope.addGap('the rows of the dump vary without faults; give each run its own data with {run-name}');
+  for (const [label, place] of uncounted)
+    if (place.sort !== 'dump' && !scope.isIgnored(place))
+      scope.addGap(
+        `${label} was not compared, because its number of results varies without faults; fix the race, or ignore it`,
+      );
   if (scope.targetsAfterFaults.size > 0)
-    scope.gaps.add(`after a fault, ${unseenText(summaryOf(scope.targetsAfterFaults))}`);
-  const gaps = [...scope.gaps].sort().map((text) => scope.values.withoutSecrets(text));
-  if (settings.strict && gaps.length > 0) runs.push(strictFailure(gaps));
-  const warnings = [
-    ...gaps.map((gap) => `${gap} [gap: fails --strict]`),
-    ...(canSeeThreads() ? [] : ['without /proc, a program that waits for a CPU counts as idle']),
-    ...(faults.length > 0 ? [] : ['none of the selected faults applies to this program']),
-    ...[...scope.warnings].sort(),
-    ...scope.unusedPatterns.map((pattern) => `the pattern "${pattern}" matched nothing`),
-  ];
-  return {
-    verdict: verdictOf(runs),
-    seed,
-    runs,
-    notSampled: selected.filter((fault) => !faults.includes(fault)).map(({ id }) => id),
-    notCompared: [...varying, ...scope.notes, ...scope.backgroundNotes]
-      .sort()
-      .map((text) => scope.values.withoutSecrets(text)),
-    warnings: warnings.map((text) => scope.values.withoutSecrets(text)),
-  };
+    scope.addGap(`after a fault, ${unseenText(summaryOf(scope.targetsAfterFaults))}`);
 }
 
-function strictFailure(gaps: readonly string[]): NatsRunResult {
-  const differences = gaps.map(
-    (message) => ({ type: 'command-failed', object: 'the strict check', message }) as const,
-  );
-  return { fault: STRICT, outcome: 'failed', exits: 0, differences, events: [] };
-}
-
-function selectOutages(settings: Settings, scope: Scope): NatsFault[] {
-  const outages = settings.only?.flatMap((one) => outageOf(one) ?? []) ?? [];
-  if (hasInput(settings)) return [...new Map(outages.map((one) => [one.id, one])).values()];
-  if (outages.length > 0) scope.gaps.add('outage was not tested, because it needs messages or a driver');
-  return [];
+function selectOutages(settings: Settings): NatsFault[] {
+  const { only = [], skip = [] } = settings;
+  const names = only.length > 0 || skip.includes('outage') ? only : ['outage'];
+  const outages = hasInput(settings) ? names.flatMap((one) => outageOf(one) ?? []) : [];
+  return [...new Map(outages.map((one) => [one.id, one])).values()];
 }
 
 function selectFaults(
   planned: readonly NatsFault[],
-  { only = [], skip = [], strict }: Settings,
+  { only = [], skip = [] }: Settings,
   scope: Scope,
 ): NatsFault[] {
   const unknown = only.find(
@@ -143,13 +173,6 @@ function selectFaults(
       scope.warnings.add(
         `skipping ${skipped} also left out faults of the type ${fault.type}; run them with --only`,
       );
-    if (skipped) return false;
-    if (strict || fault.type !== 'slow-dependency' || fault.point.ackWaitMs! <= SHORT_ACK_WAIT_MS)
-      return true;
-    scope.warnings.add(
-      `slow-dependency was not tested, because it takes the ack_wait of ${fault.point.ackWaitMs! / 1_000} s; ` +
-        'run it with --strict or --only slow-dependency',
-    );
-    return false;
+    return !skipped;
   });
 }

@@ -2,7 +2,7 @@
 import { matchesAny } from '../../messaging/memory/subject-tree.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { canSeeThreads } from '../programs/process.ts';
-import { runAll } from '../programs/runs.ts';
+import { runAll, type UnexpectedExit } from '../programs/runs.ts';
 import { type Difference, Expectation, type Results } from './expectation.ts';
 import type { Point, StepTraits } from './faults.ts';
 import type { History, MessageHistory } from './history.ts';
@@ -30,6 +30,7 @@ export interface Undisturbed extends Ending {
   /** The other sockets and files of the program, if the run has looked for them. */
   readonly outside?: string;
   readonly wasTraced: boolean;
+  readonly unexpectedExit?: UnexpectedExit;
 }
 
 /** Errors: `SETUP` if the program does nothing that a fault could change; those of `performSteps`. */
@@ -78,13 +79,15 @@ export async function runUndisturbed(
       .every((subject) => store.streamOf(subject) || matchesAny([...run.interests], subject)),
     outside: run.outside && summaryOf(run.outside.targets),
     wasTraced: mode.watch === 'strace',
+    unexpectedExit: run.unexpectedExit,
   };
 }
 
 const resultsOf = ({ checkpoints }: Undisturbed): Results => checkpoints.at(-1)!.results;
 const hasProblems = ({ problems }: Undisturbed): boolean => problems.length > 0;
-const redeliveryOf = ({ history }: Undisturbed): MessageHistory | undefined =>
-  history.messages.find(({ deliveries, naks }) => deliveries > naks + 1);
+/** An exit explains a redelivery, and is reported itself. */
+const redeliveryOf = ({ history, unexpectedExit }: Undisturbed): MessageHistory | undefined =>
+  unexpectedExit ? undefined : history.messages.find(({ deliveries, naks }) => deliveries > naks + 1);
 const overrunOf = ({ history }: Undisturbed): MessageHistory | undefined =>
   history.messages.find(({ isOverrun }) => isOverrun);
 
@@ -95,15 +98,15 @@ export async function runWithoutFaults(settings: Settings, scope: Scope): Promis
   );
   if (runs.every((run) => hasProblems(run) === run.wasTraced) && runs[0]!.wasTraced)
     runs[0] = await runSampled(settings, scope);
+  scope.unexpectedExit = runs.find((run) => run.unexpectedExit)?.unexpectedExit;
   if (runs.some(hasProblems)) return runs;
   noteOutside(runs[0]!, settings, scope);
   const unanswered = runs.map((run) => ({ ...run, problems: neverAnswered(run.history) }));
   if (unanswered.every(hasProblems)) return unanswered;
   // Runs that start together can all wait for a CPU, so a redelivery fails a test only if a run alone has one too.
-  const alone =
-    settings.strict && runs.every(redeliveryOf)
-      ? [await runUndisturbed(settings, scope, { compensatesOverload: true })]
-      : [];
+  const alone = runs.every(redeliveryOf)
+    ? [await runUndisturbed(settings, scope, { compensatesOverload: true })]
+    : [];
   noteDeliveries([...runs, ...alone], scope);
   return runs.some(overrunOf) ? withoutOverruns(runs, settings, scope) : runs;
 }
@@ -121,11 +124,11 @@ async function runWatched(settings: Settings, scope: Scope): Promise<Undisturbed
 
 async function runSampled(settings: Settings, scope: Scope): Promise<Undisturbed> {
   const run = await runUndisturbed(settings, scope, { watch: 'proc' });
-  (settings.dump ? scope.warnings : scope.gaps).add(
-    canSeeThreads()
-      ? 'sockets and files that are open only briefly were not seen, because strace is missing or cannot trace here'
-      : "the program's other sockets and files were not seen, because this system has no /proc and no strace",
-  );
+  const text = canSeeThreads()
+    ? 'sockets and files that are open only briefly were not seen, because strace is missing or cannot trace here'
+    : "the program's other sockets and files were not seen, because this system has no /proc and no strace";
+  if (settings.dump) scope.warnings.add(text);
+  else scope.addGap(`${text}; install strace, or add a dump`, 'no-strace');
   return run;
 }
 
@@ -136,7 +139,7 @@ function noteOutside(
 ): void {
   if (!settings.dump) {
     scope.tracesFaults = wasTraced && !outside;
-    if (outside) scope.gaps.add(unseenText(outside));
+    if (outside) scope.addGap(unseenText(outside));
     return;
   }
   const rowsAt = ({ results }: Checkpoint): string =>
@@ -145,7 +148,9 @@ function noteOutside(
     );
   const initial = hasInput(settings) ? rowsAt(checkpoints[0]!) : '';
   if (checkpoints.every((one) => rowsAt(one) === initial))
-    scope.gaps.add("the output of the dump never changed, so it shows none of the program's work");
+    scope.addGap(
+      "the output of the dump never changed, so it shows none of the program's work; print this run's data",
+    );
   if (outside)
     scope.warnings.add(`no fault was injected into ${outside}; only what the dump prints was compared`);
 }
@@ -169,15 +174,18 @@ export const exhaustion = ({ consumer, name, deliveries }: MessageHistory): Diff
 /** What only some runs show may come from an overloaded computer, so it is no gap. */
 function noteDeliveries(runs: readonly Undisturbed[], scope: Scope): void {
   const redelivered = runs.flatMap((run) => redeliveryOf(run) ?? []);
-  if (redelivered[0])
-    (redelivered.length === runs.length ? scope.gaps : scope.warnings).add(
-      `without faults, ${redelivered[0].name} was redelivered, because it had no answer within ack_wait or --settle`,
-    );
+  if (redelivered[0]) {
+    const { name } = redelivered[0];
+    const text = `without faults, ${name} was redelivered, because it had no answer within ack_wait or --settle`;
+    if (redelivered.length < runs.length) scope.warnings.add(text);
+    else scope.addGap(`${text}; raise that time, or report progress`, 'redelivered');
+  }
   const exhausted = runs.flatMap(({ history }) => history.exhausted[0] ?? []);
-  if (exhausted[0])
-    (exhausted.length === runs.length && !runs[0]!.getsAdvisories ? scope.gaps : scope.warnings).add(
-      `without faults, ${exhaustion(exhausted[0]).message}`,
-    );
+  if (exhausted[0]) {
+    const text = `without faults, ${exhaustion(exhausted[0]).message}`;
+    if (exhausted.length < runs.length || runs[0]!.getsAdvisories) scope.warnings.add(text);
+    else scope.addGap(`${text}; terminate it, or store the advisory in a stream`, 'max-deliver');
+  }
 }
 
 /**

@@ -9,7 +9,8 @@ export const NO_ACCOUNT = 'none';
 export interface OperatorAccount {
   /** `namespace/name`. Absent: the operator runs as an administrator. */
   readonly account?: string;
-  readonly warning?: string;
+  /** Why the permissions cannot be tested, although the manifests grant some. */
+  readonly gap?: string;
 }
 
 /**
@@ -45,7 +46,7 @@ export function operatorAccount(
   if (account && others.length === 0) return { account };
   const bound = [...new Set(bindings.flatMap(accountsOf))];
   if (bound.length === 0) return {};
-  return { warning: `RBAC was not tested: name the operator's ServiceAccount, one of ${bound.join(', ')}` };
+  return { gap: `RBAC was not tested; set --service-account to none, or to one of ${bound.join(', ')}` };
 }
 
 function qualified({ metadata: { namespace = 'default', name } }: KubeObject): string {

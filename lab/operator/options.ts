@@ -12,6 +12,7 @@ import {
   text,
 } from '../../schemas/options.ts';
 import { withDefaults } from '../programs/runs.ts';
+import { VERDICT_RULES } from '../reports/verdict.ts';
 import { OPERATOR_FAULT_TYPES, parseFault } from './faults.ts';
 
 /** Multi-document YAML or JSON text, or objects. */
@@ -21,8 +22,8 @@ export type OperatorStep = { readonly apply: OperatorManifests } | { readonly de
 
 export interface OperatorTestOptions {
   /**
-   * The program with its arguments, which is required. It gets `KUBECONFIG`, and the same path in place of
-   * `{kubeconfig}`.
+   * The program with its arguments, which is required. It gets `KUBECONFIG`, the same path in place of `{kubeconfig}`,
+   * and a `HOME` whose `.kube/config` is a copy of it.
    */
   readonly command: readonly string[];
   /** The program runs in this directory. Default: the working directory. */
@@ -52,12 +53,16 @@ export interface OperatorTestOptions {
   readonly only?: readonly string[];
   /** The test does not compare these objects or fields. Write each as `Kind` or `Kind:field.path`. Default: none. */
   readonly ignore?: readonly string[];
-  /**
-   * The expected state passes when the operator has been idle this long, so the time must exceed its retry delay.
-   * Default: 2,000.
-   */
+  /** The names of findings and gaps that are intended. The report gives each name. Default: none. */
+  readonly accept?: readonly string[];
+  /** If false, a gap and an exit that no fault caused are only warnings. Default: true. */
+  readonly strict?: boolean;
+  /** A step without a fault ends when it has the expected state, and the operator is idle this long. Default: 2,000. */
   readonly idleMs?: number;
-  /** Any state counts as final when the operator has been idle this long. Default: 20,000. */
+  /**
+   * Any other step ends when the operator has been idle this long, so the time must exceed its retry delay.
+   * Default: 20,000.
+   */
   readonly settleMs?: number;
   /** After this much real time, a step ends without a verdict. Default: 300,000. */
   readonly timeoutMs?: number;
@@ -103,6 +108,7 @@ export const OPERATOR_OPTIONS = fields<OperatorTestOptions>({
     (one) => OPERATOR_FAULT_TYPES.some((type) => type === one) || parseFault(one, 0) !== undefined,
   ),
   ignore: strings('of the form Kind or Kind:field.path', (one) => /^[A-Z]\w*(:\S+)?$/.test(one)),
+  ...VERDICT_RULES,
   idleMs: integer(100),
   settleMs: integer(100),
   timeoutMs: integer(100),

@@ -12,7 +12,9 @@ import { parseDocuments } from '../../schemas/manifest.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { pathOf } from '../engine/objects.ts';
 import { ProgramProcess } from '../programs/process.ts';
-import type { Expectation } from './expectation.ts';
+import { makeHome } from '../programs/real/home.ts';
+import type { UnexpectedExit } from '../programs/runs.ts';
+import { type Expectation, withoutSecrets } from './expectation.ts';
 import type { OperatorFault, Traffic } from './faults.ts';
 import { FaultInjector } from './injector.ts';
 import type { OperatorManifests, OperatorStep, Settings } from './options.ts';
@@ -24,6 +26,13 @@ const TICK_MS = 50;
 const MAX_RESTARTS = 5;
 /** A run that has this many objects more than twice the expected number is not going to settle. */
 const RUNAWAY_OBJECTS = 100;
+const OUTPUT_CHARACTERS = 1_000;
+/** These variables would send the operator to another cluster, such as that of the pod in which the test runs. */
+const OTHER_CLUSTER = {
+  KUBERNETES_SERVICE_HOST: undefined,
+  KUBERNETES_SERVICE_PORT: undefined,
+  KUBERNETES_MASTER: undefined,
+};
 
 /** The end of a step. */
 export interface Checkpoint {
@@ -42,12 +51,16 @@ export class OperatorRun {
   readonly injector: FaultInjector;
   /** How often the operator has exited by itself. */
   exits = 0;
+  /** Its first exit before any fault. */
+  unexpectedExit: UnexpectedExit | undefined;
   readonly #settings: Settings;
   readonly #proxy: FaultProxy;
   readonly #objects = new Map<string, KubeObject>();
   #cluster!: Cluster;
   #process: ProgramProcess | undefined;
   #requestsAtStart = 0;
+  /** The hits of the fault after which the operator has had the settle time. */
+  #settledHits = 0;
   /** The revision of the store right after each step, before the operator has reacted. Step 0 is the manifests. */
   readonly #revisions: number[] = [];
   #revision = 1;
@@ -77,8 +90,14 @@ export class OperatorRun {
     for (const { plural } of KINDS) for (const { key } of view.all(plural)) record(key);
     view.onChange(({ key }) => record(key));
     await this.#proxy.listen(this.#cluster.kubeconfigPath);
+    await makeHome(this.#home, this.#proxy.kubeconfigPath, this.#settings.env?.HOME);
     await this.perform({ apply: manifests });
     this.#launch();
+  }
+
+  /** It is deleted with the cluster's directory. */
+  get #home(): string {
+    return `${this.#proxy.kubeconfigPath}-home`;
   }
 
   /** What RBAC has denied the operator. */
@@ -138,12 +157,13 @@ export class OperatorRun {
   }
 
   /**
-   * Waits until the state is final. Errors: `TIMEOUT`; `SETUP` if the operator fails without a fault.
+   * Waits until the state is final. Errors: `TIMEOUT`; `SETUP` if the operator does not use the cluster.
    *
-   * The expected state is final after `idleMs`, if the operator has opened its usual watches. Any other state is final
-   * only after `settleMs`, so that an operator that recovers slowly does not fail.
+   * After a fault, any state is final only after `settleMs`: a slow retry can still repair it, or repeat a write. In
+   * other steps, the expected state is final after `idleMs`, if the operator has opened its usual watches. With
+   * `waitsForFault`, that holds only once the fault has hit.
    */
-  async settle(reference?: Reference): Promise<Checkpoint> {
+  async settle(reference?: Reference, waitsForFault = false): Promise<Checkpoint> {
     const { idleMs, settleMs, timeoutMs, signal } = this.#settings;
     const clock = systemClock();
     const deadline = clock.monotonic() + timeoutMs;
@@ -164,10 +184,11 @@ export class OperatorRun {
       }
       listeningMs = quietMs > 0 && reference && this.#isListening(reference) ? listeningMs + TICK_MS : 0;
       quietMs += TICK_MS;
-      if (listeningMs < idleMs) continue;
+      if (listeningMs < idleMs || hits > this.#settledHits || (waitsForFault && hits === 0)) continue;
       if (reference?.expectation.differences([...this.#objects.values()]).length === 0) break;
       listeningMs = 0;
     }
+    this.#settledHits = this.injector.hits;
     if (this.#proxy.requests === 0) throw this.#failure('SETUP', 'sent no request; it must use $KUBECONFIG');
     const { watched } = this.#proxy;
     return { objects: [...this.#objects.values()], traffic: new Map(this.injector.traffic), watched };
@@ -188,12 +209,10 @@ export class OperatorRun {
     this.#requestsAtStart = this.#proxy.requests;
     const { command, cwd, env } = this.#settings;
     const { kubeconfigPath } = this.#proxy;
-    // In a pod, these variables would send the operator to the pod's own cluster.
-    const inCluster = { KUBERNETES_SERVICE_HOST: undefined, KUBERNETES_SERVICE_PORT: undefined };
     this.#process = new ProgramProcess({
       command: command.map((word) => word.replaceAll('{kubeconfig}', kubeconfigPath)),
       cwd,
-      env: { ...env, ...inCluster, KUBECONFIG: kubeconfigPath },
+      env: { ...env, ...OTHER_CLUSTER, KUBECONFIG: kubeconfigPath, HOME: this.#home },
     });
   }
 
@@ -217,14 +236,21 @@ export class OperatorRun {
   #restartIfEnded(): boolean {
     const { ending, wasKilled } = this.#process!;
     if (ending === undefined || this.hasGivenUp) return wasKilled;
-    if (!this.injector.fault) throw this.#failure('SETUP', ending);
+    const { fault, hits } = this.injector;
+    if (!fault && this.#proxy.requests === 0) throw this.#failure('SETUP', ending);
+    if (!wasKilled && (hits === 0 || fault!.type === 'rbac'))
+      this.unexpectedExit ??= { ending, output: this.#output.slice(-OUTPUT_CHARACTERS) };
     if (!wasKilled) this.exits += 1;
     if (!this.hasGivenUp) this.#launch();
     return true;
   }
 
+  get #output(): string {
+    return withoutSecrets(this.#process?.output.trim() ?? '', [...this.#objects.values()]);
+  }
+
   #failure(code: 'SETUP' | 'TIMEOUT', problem: string): TroupeError {
-    const output = this.#process?.output.trim();
+    const output = this.#output;
     return new TroupeError(code, `the operator ${problem}${output ? `. Its last output:\n${output}` : ''}`);
   }
 }

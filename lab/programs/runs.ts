@@ -1,9 +1,19 @@
-// Schedules the runs of a user's program, one for each fault, and derives the verdict from their outcomes.
+// Schedules the runs of a user's program, one for each fault.
 import { inParallel } from '../../messaging/parallel.ts';
 import { refuse } from '../../schemas/options.ts';
 
 export type Outcome = 'passed' | 'failed' | 'not-reached' | 'timed-out';
-export type Verdict = 'passed' | 'failed' | 'inconclusive';
+
+/** An exit that no fault caused. */
+export interface UnexpectedExit {
+  /** Such as `exited with code 1`. */
+  readonly ending: string;
+  /** The end of what the process printed. */
+  readonly output: string;
+}
+
+/** How often a run is made at most while it does not reach its fault. The program's own timing can move a step. */
+export const MAX_ATTEMPTS_TO_REACH = 3;
 
 type Waits = Record<'idleMs' | 'settleMs' | 'timeoutMs', number>;
 
@@ -20,10 +30,16 @@ export function withDefaults<Options extends { command: readonly string[] }, Def
   return settings;
 }
 
-export function verdictOf(runs: readonly { readonly outcome: Outcome }[]): Verdict {
-  const outcomes = new Set(runs.map(({ outcome }) => outcome));
-  if (outcomes.has('failed')) return 'failed';
-  return outcomes.has('passed') && !outcomes.has('timed-out') ? 'passed' : 'inconclusive';
+/** The gap of each entry of `only` that selects none of `faults`. */
+export function unselectedTexts(
+  only: readonly string[],
+  faults: readonly { readonly id: string; readonly type: string }[],
+): string[] {
+  return only
+    .filter((one) => !faults.some(({ id, type }) => one === id || one === type))
+    .map(
+      (one) => `no fault ${one} applies to this test; remove it from --only, or add input that it can hit`,
+    );
 }
 
 /** After an error, cancels the other runs and waits until they have cleaned up. */

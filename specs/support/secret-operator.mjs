@@ -43,7 +43,15 @@ async function reconcile(name, seen) {
     ...source.data,
     ...(mode === 'random' && { password: randomBytes(8).toString('hex') }),
   };
-  if (!copy) return call('POST', 'secrets', { metadata: { name }, stringData });
+  if (!copy) {
+    await call('POST', 'secrets', { metadata: { name }, stringData }).catch((error) => {
+      if (mode === 'late-duplicate')
+        setTimeout(call, 2_000, 'POST', 'secrets', { metadata: { generateName: `${name}-` }, stringData });
+      throw error;
+    });
+    if (mode === 'exits') process.stdout.write(`copied ${source.data.text}`, () => process.exit(7));
+    return undefined;
+  }
   if (atob(copy.data.text) !== source.data.text)
     await call('PUT', `secrets/${name}`, { ...copy, stringData });
 }

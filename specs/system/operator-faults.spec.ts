@@ -1,6 +1,7 @@
 // `testOperator` and `troupe sim operator` with real operator processes: the guide's example, and one with planted bugs.
 import { readFileSync } from 'node:fs';
 import { type OperatorTestOptions, testOperator } from 'troupe/lab';
+import { resultOf } from '../support/program-result.ts';
 import { Rig } from '../unit/cli/rig.ts';
 
 jest.setTimeout(240_000);
@@ -10,14 +11,16 @@ const source = (text: string) => [
 ];
 
 const run = (mode: string, options: Partial<OperatorTestOptions>) =>
-  testOperator({
-    command: [process.execPath, 'specs/support/secret-operator.mjs', mode],
-    manifests: source('first'),
-    steps: [{ apply: source('second') }],
-    idleMs: 200,
-    settleMs: 500,
-    ...options,
-  });
+  resultOf(
+    testOperator({
+      command: [process.execPath, 'specs/support/secret-operator.mjs', mode],
+      manifests: source('first'),
+      steps: [{ apply: source('second') }],
+      idleMs: 200,
+      settleMs: 500,
+      ...options,
+    }),
+  );
 
 test('a correct operator passes every type of fault, with random values and a deletion', async () => {
   const watchFaults = ['break', 'delay', 'expire'].map((type) => `watch-${type}:watch:configmaps:2`);
@@ -113,9 +116,9 @@ test.concurrent('time in which the operator is stopped or busy is not idle time'
   expect((await run('stalled', { steps: [], only: ['restart'] })).verdict).toBe('passed');
 });
 
-test.concurrent('a test in which no fault is reached has no verdict', async () => {
+test.concurrent('a test in which no fault is reached is untested', async () => {
   const report = await run('correct', { steps: [], only: ['restart:create:secrets:9'] });
-  expect(report).toMatchObject({ verdict: 'inconclusive', runs: [{ outcome: 'not-reached' }] });
+  expect(report).toMatchObject({ verdict: 'untested', runs: [{ outcome: 'not-reached' }] });
 });
 
 describe('troupe sim operator', () => {
@@ -133,7 +136,7 @@ describe('troupe sim operator', () => {
       `sim operator ${flags} ${faults} -- node examples/operator/buggy.mjs`,
       { files },
     );
-    const findings = out.slice(0, out.indexOf('FAIL:')).trim();
+    const findings = out.slice(0, out.indexOf('FAIL operator:')).trim();
     expect(findings.match(/ConfigMap default\/blog-\*: expected 1, found 2/g)).toHaveLength(2);
     expect(readFileSync('docs/guides/testing-operators.md', 'utf8')).toContain(findings);
     expect(code).toBe(1);
@@ -143,7 +146,10 @@ describe('troupe sim operator', () => {
     const outcome = await rig.run(`sim operator ${flags} ${faults} -- node examples/operator/fixed.mjs`, {
       files,
     });
-    expect(outcome).toMatchObject({ code: 0, out: 'PASS: 2 of 2 faults passed, 0 failed (seed 1)\n' });
+    expect(outcome).toMatchObject({
+      code: 0,
+      out: 'PASS operator: 2 of 2 faults passed, 0 failed (seed 1)\n',
+    });
   });
 
   test.each([

@@ -9,6 +9,7 @@ import { procText } from '../../lab/programs/process.ts';
 import { poll } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import { newerServer } from '../support/newer-server.ts';
+import { resultOf } from '../support/program-result.ts';
 
 jest.setTimeout(300_000);
 
@@ -38,7 +39,7 @@ test.concurrent.each<[string, string, Options]>([
   ['lists conditional', RACE, {}],
   ['plain', RACE, requests],
 ])('fails a double sale by the %s seller under %s', async (traits, fault, options) => {
-  const { verdict, runs } = await testNats({ ...optionsOf(traits, fault), ...options });
+  const { verdict, runs } = await resultOf(testNats({ ...optionsOf(traits, fault), ...options }));
   expect(verdict).toBe('failed');
   expect(runs[0]!.differences.map(({ message }) => message).join()).toMatch(
     /sold has true, but false.* nearest serial order \(messages \d, \d\)/,
@@ -52,8 +53,8 @@ test.concurrent.each<[string, string, Options]>([
   ['conditional tuple', RACE, {}],
   ['conditional counts', 'second-instance:race:put:seats:2', { check: ['true'] }],
   ['conditional persists', 'outage:3s', {}],
-])('passes the %s seller under %s, strictly', async (traits, fault, options) => {
-  const { runs } = await testNats({ ...optionsOf(traits, fault), ...options, strict: true });
+])('passes the %s seller under %s', async (traits, fault, options) => {
+  const { runs } = await testNats({ ...optionsOf(traits, fault), ...options });
   expect(runs).toMatchObject([{ outcome: 'passed', differences: [] }]);
 });
 
@@ -65,13 +66,13 @@ test.concurrent.each<[string, string, Options, string]>([
   ['thanks', RACE, requests, 'may have been no error'],
   ['plain', 'second-instance', driven, "races between a driver's messages were not tested"],
 ])('has a gap with the %s seller under %s', async (traits, fault, options, gap) => {
-  const { verdict, warnings } = await testNats({ ...optionsOf(traits, fault), ...options });
-  expect(warnings).toContainEqual(expect.stringMatching(`${gap}.*gap: fails --strict`));
-  expect(verdict).toBe('passed');
+  const { verdict, gaps } = await resultOf(testNats({ ...optionsOf(traits, fault), ...options }));
+  expect(gaps).toContainEqual(expect.stringContaining(gap));
+  expect(verdict).toBe('untested');
 });
 
 test.concurrent('the default outage uses up the reconnects of nats.js', async () => {
-  const [run] = (await testNats(optionsOf('conditional', 'outage'))).runs;
+  const [run] = (await resultOf(testNats(optionsOf('conditional', 'outage')))).runs;
   expect(run!.fault).toMatchObject({ id: 'outage:30s', type: 'disconnect' });
   expect(run!.differences[0]).toMatchObject({ type: 'never-resumed', message: 'is not connected' });
 });

@@ -8,6 +8,7 @@ import { type NatsReport, type NatsTestOptions, testNats } from 'troupe/lab';
 import { parseDocuments } from '../../schemas/manifest.ts';
 import { newerServer } from '../support/newer-server.ts';
 import { startPostgres } from '../support/postgres.ts';
+import { resultOf } from '../support/program-result.ts';
 
 jest.setTimeout(300_000);
 
@@ -28,25 +29,27 @@ const parcels = { streams: [ORDERS, { name: 'PARCELS', subjects: ['parcels.*'] }
 const ledger = { prepare: 'touch {dir}/ledger', dump: 'cat {dir}/ledger' };
 
 const run = (words: string, faults: string, options: Options = {}) =>
-  testNats({
-    command: [process.execPath, WORKERS, ...words.split(' ')],
-    streams: [ORDERS],
-    messages: orders.map((data) => ({ publish: 'orders.new', data })),
-    only: faults.split(' '),
-    idleMs: 400,
-    settleMs: 3_000,
-    ...options,
-    env: { ...newerServer, ...options.env },
-  });
+  resultOf(
+    testNats({
+      command: [process.execPath, WORKERS, ...words.split(' ')],
+      streams: [ORDERS],
+      messages: orders.map((data) => ({ publish: 'orders.new', data })),
+      only: faults.split(' '),
+      idleMs: 400,
+      settleMs: 3_000,
+      ...options,
+      env: { ...newerServer, ...options.env },
+    }),
+  );
 
 const findings = ({ runs }: NatsReport) =>
   runs
     .flatMap(({ differences }) => differences.map((one) => `${one.type} ${one.object}: ${one.message}`))
     .join('\n');
 
-function expectPassed({ runs, verdict }: NatsReport) {
+function expectPassed({ runs, verdict, gaps }: NatsReport) {
   expect(runs.filter(({ outcome }) => outcome !== 'passed')).toEqual([]);
-  expect(verdict).toBe('passed');
+  expect({ gaps, verdict }).toEqual({ gaps: [], verdict: 'passed' });
 }
 
 async function peer(options: ListenOptions) {
@@ -63,8 +66,8 @@ test.concurrent.each<[string, string, Options]>([
   ['push mail short-wait progress', 'slow-dependency', {}],
   ['queue charge retries', 'unavailable', core],
   ['pull charge recreates', 'server-restart', memory],
-])('passes %s under %s, strictly', async (words, faults, options) => {
-  expectPassed(await run(words, faults, { ...options, strict: true }));
+])('passes %s under %s', async (words, faults, options) => {
+  expectPassed(await run(words, faults, options));
 });
 
 test.concurrent.each<[string, string, Options, RegExp]>([
@@ -106,23 +109,22 @@ test.concurrent.each<[string, string, Options, string]>([
   ['pull charge spills', 'unavailable:http:POST:1', {}, 'with file {dir}/failed;'],
   ['pull file', 'burst', { dump: 'true' }, 'the dump never changed'],
 ])('has a gap with %s under %s', async (words, faults, options, gap) => {
-  const report = await run(words, faults, { ...options, strict: true });
-  expect([report.verdict, ...report.runs.map(({ outcome }) => outcome)]).toEqual([
-    'failed',
-    'passed',
-    'failed',
-  ]);
-  expect(findings(report)).toContain(gap);
-  expect(report.warnings.find((one) => one.includes(gap))).toMatch(/ \[gap: fails --strict]$/);
+  const { verdict, runs, gaps } = await run(words, faults, options);
+  expect([verdict, ...runs.map(({ outcome }) => outcome)]).toEqual(['untested', 'passed']);
+  expect(gaps).toContainEqual(expect.stringContaining(gap));
 });
 
 test.concurrent.each<[string, string, Options, string]>([
-  ['resume mail saves-late', 'kill:message:2', { ...repeats, settleMs: 8_000 }, 'saves its position late'],
+  [
+    'resume mail saves-late',
+    'kill:message:2',
+    { ...repeats, settleMs: 8_000, ignore: ['{dir}/position'] },
+    'saves its position late',
+  ],
   ['pull charge serial pauses medium-wait', 'burst', {}, 'delivers up to 100 messages at once'],
   ['pull track races', 'publish-failed:store:PARCELS:1', parcels, 'packed 1 and parcels.sent 1 changed'],
   ['pull announce', 'burst', {}, 'announced 1 and announced 2 changed places'],
-  ['pull charge stays', 'deploy:http:POST:1', {}, 'still ran 3 s after SIGTERM'],
-  ['pull charge', 'a sample', { only: [], runs: 1 }, 'takes the ack_wait of 30 s'],
+  ['pull charge stays', 'deploy:http:POST:1', {}, 'still ran 30 s after SIGTERM'],
 ])('warns of %s under %s', async (words, faults, options, warning) => {
   const report = await run(words, faults, options);
   expectPassed(report);
@@ -143,6 +145,17 @@ test.concurrent.each<[string, string, Options]>([
   const report = await run(words, faults, options);
   expectPassed(report);
   expect(report.warnings).toEqual([]);
+});
+
+test.concurrent('the default faults include an outage, and a slow reply at the default ack_wait, unless they are skipped', async () => {
+  const idsOf = async (options: Partial<NatsTestOptions<'outage' | 'slow-dependency'>>) => {
+    const { runs, notSampled } = await run('pull charge', '', { ...(options as Options), only: [], runs: 1 });
+    return [...runs.map(({ fault }) => fault.id), ...notSampled]
+      .filter((id) => /^(outage|slow)/.test(id))
+      .sort();
+  };
+  expect(await idsOf({})).toEqual(['outage:30s', 'slow-dependency:http:POST:1']);
+  expect(await idsOf({ skip: ['outage', 'slow-dependency'] })).toEqual([]);
 });
 
 test.concurrent('a command that never ends is stopped', async () => {
@@ -166,7 +179,7 @@ test.concurrent.each(
     JSON.stringify({ scripts: { start: `node ${WORKERS} pull mail drains` } }),
   );
   const env = { npm_config_update_notifier: 'false' };
-  expectPassed(await run('', 'deploy:http:POST:1', { command, cwd, env, strict: true }));
+  expectPassed(await run('', 'deploy:http:POST:1', { command, cwd, env }));
 });
 
 test.concurrent('names brief connections and the file of a subprocess, unless they are ignored', async () => {
@@ -176,18 +189,15 @@ test.concurrent('names brief connections and the file of a subprocess, unless th
   const { port } = tcp.address() as AddressInfo;
   const env = { PEER_PORT: `${port}`, PEER_PATH: path };
   const report = await run('pull hidden', 'burst', { env });
-  expectPassed(report);
-  expect(report.warnings).toEqual([
+  expect(report.gaps).toEqual([
     expect.stringContaining(`with socket ${path}, socket 127.0.0.1:${port}, file {dir}/ledger; compare`),
   ]);
-  expectPassed(
-    await run('pull hidden', 'burst', { env, strict: true, ignore: [path, `*:${port}`, '{dir}/*'] }),
-  );
+  expectPassed(await run('pull hidden', 'burst', { env, ignore: [path, `*:${port}`, '{dir}/*'] }));
 });
 
 test.concurrent('without strace, names what stays open, and says what it did not see', async () => {
   const command = ['/bin/sh', '-c', `${process.execPath} ${WORKERS} pull charge 3> {dir}/log`];
-  expect((await run('', 'burst', { command, env: { PATH: directory } })).warnings).toEqual([
+  expect((await run('', 'burst', { command, env: { PATH: directory } })).gaps).toEqual([
     expect.stringContaining('open only briefly were not seen'),
     expect.stringContaining('with file {dir}/log;'),
   ]);

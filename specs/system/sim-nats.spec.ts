@@ -8,6 +8,7 @@ import { type BuildOptions, buildSync } from 'esbuild';
 import { type NatsReport, type NatsTestOptions, testNats } from 'troupe/lab';
 import { INPUTS, messages, service } from '../support/nats-programs/cases.ts';
 import { newerServer } from '../support/newer-server.ts';
+import { resultOf } from '../support/program-result.ts';
 import { Rig } from '../unit/cli/rig.ts';
 
 jest.setTimeout(process.env.NATS_FAULTS ? 3_600_000 : 300_000);
@@ -16,8 +17,11 @@ const runs = process.env.NATS_FAULTS === 'all' ? 1_000 : 8;
 const directory = mkdtempSync(join(tmpdir(), 'sim-nats-spec-'));
 afterAll(() => rmSync(directory, { recursive: true }));
 
-const run = (options: NatsTestOptions) =>
-  testNats({ env: { ...newerServer }, idleMs: 400, settleMs: 5_000, runs, ...options });
+// An outage takes 30 s, and has its own specs.
+const run = (options: NatsTestOptions<'outage' | 'deploy'>) =>
+  resultOf(
+    testNats({ env: { ...newerServer }, idleMs: 400, settleMs: 5_000, runs, skip: ['outage'], ...options }),
+  );
 
 function bundle(name: string, options: BuildOptions) {
   const outfile = `node_modules/.cache/sim-nats-${name}.mjs`;
@@ -35,7 +39,7 @@ function bundle(name: string, options: BuildOptions) {
 
 function expectPassed(report: NatsReport) {
   expect(report.runs.filter(({ outcome }) => outcome === 'failed' || outcome === 'timed-out')).toEqual([]);
-  expect(report.verdict).toBe('passed');
+  expect(report).toMatchObject({ gaps: [], verdict: 'passed' });
 }
 
 test.concurrent.each(Object.keys(INPUTS))('passes the correct service %s', async (name) => {
@@ -90,9 +94,9 @@ test.concurrent.each(['charger', 'deposits', 'publisher'])(
   },
 );
 
-test.concurrent('warns of a subscriber that writes without a queue group', async () => {
-  const { warnings } = await run({ command: service('relay'), ...INPUTS.relay, runs: 1 });
-  expect(warnings).toContainEqual(expect.stringContaining('each instance may repeat the publish to pong'));
+test.concurrent('a subscriber that writes without a queue group is a gap', async () => {
+  const { gaps } = await run({ command: service('relay'), messages: INPUTS.relay!.messages, runs: 1 });
+  expect(gaps).toContainEqual(expect.stringContaining('each instance may repeat the publish to pong'));
 });
 
 test.concurrent('allows declared duplicates, and lists what it does not compare', async () => {
@@ -181,6 +185,7 @@ test.concurrent('passes the worker of the guide to stream workers, which publish
     ],
     messages,
     allowDuplicates: ['shipped.*'],
+    ignore: ['{dir}/*.json'],
   });
   expectPassed(report);
 });
@@ -200,7 +205,7 @@ describe('troupe sim nats', () => {
     const { code, out } = await sim(
       `--only ack-lost --report ${directory} -- node examples/nats-worker/buggy.mjs`,
     );
-    const [failure, replay] = out.split(/^Replay: troupe (.*)/m);
+    const [failure, replay] = out.split(/^ {2}Replay: troupe (.*)/m);
     expect(code).toBe(1);
     expect(readFileSync('docs/guides/testing-nats-programs.md', 'utf8')).toContain(failure);
     expect(readFileSync(join(directory, 'junit.xml'), 'utf8')).toContain('tests="2" failures="2"');
@@ -211,7 +216,7 @@ describe('troupe sim nats', () => {
   test('passes the fixed worker, and names the sample', async () => {
     const { code, out, err } = await sim(`--only ack-lost --only second-instance --runs 2 ${fixed}`);
     expect(out).toMatch(
-      /^Sampled: ack-lost:\S+ second-instance:put:balances:1\n\nPASS: 2 of 2 .* \(sampled from 5 with seed 1\)\n$/,
+      /^Sampled: ack-lost:\S+ second-instance:put:balances:1\n\nPASS NATS program: 2 of 2 .* \(sampled from 5 with seed 1\)\n$/,
     );
     expect(err).toContain('A pass does not cover');
     expect(code).toBe(0);

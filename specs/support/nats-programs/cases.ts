@@ -9,7 +9,7 @@ export const service = (...words: string[]) => [
   ...words,
 ];
 
-export const INPUTS: Record<string, Partial<NatsTestOptions>> = {
+export const INPUTS: Record<string, Partial<NatsTestOptions<'outage' | 'deploy'>>> = {
   shipper: { messages },
   invoices: { messages },
   fetcher: { messages },
@@ -30,6 +30,10 @@ export const INPUTS: Record<string, Partial<NatsTestOptions>> = {
     ],
   },
   ordered: { messages: [...messages, { request: 'read' }] },
-  relay: { messages: orders.map((data) => ({ publish: 'ping.a', data })) },
+  relay: {
+    messages: orders.map((data) => ({ publish: 'ping.a', data })),
+    skip: ['second-instance', 'deploy', 'outage'],
+    accept: ['at-most-once'],
+  },
   publisher: {},
 };

@@ -1,7 +1,7 @@
 // `node workers.mjs SOURCE EFFECT [TRAIT...]` takes orders from a source, and has one effect for each.
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect as dial } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
@@ -75,6 +75,11 @@ const effects = {
 };
 
 async function handle(message) {
+  if (has('crashes') || (has('crashes-once') && mkdirSync(`${STATE_DIR}/crashed`, { recursive: true }))) {
+    console.error('out of luck');
+    process.exit(7);
+  }
+  if (has('asks')) await nats.request('stock.check');
   const timer = has('progress') && setInterval(() => message.working(), 200);
   try {
     if (has('slow')) await sleep(1_500);

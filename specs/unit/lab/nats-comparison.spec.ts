@@ -7,11 +7,11 @@ import { settingsOf } from '../../../lab/nats/options.ts';
 import { placeOf } from '../../../lab/nats/places.ts';
 import { payloadOf } from '../../../lab/nats/protocol.ts';
 import { targetOf } from '../../../lab/nats/real/trace.ts';
-import type { NatsReport } from '../../../lab/nats/result.ts';
-import { Scope } from '../../../lab/nats/scope.ts';
-import { natsHtml } from '../../../lab/reports/nats-html.tsx';
-import { natsJunit } from '../../../lab/reports/nats-junit.ts';
-import { sampleWords } from '../../../lab/reports/nats-text.ts';
+import { type Gap, Scope } from '../../../lab/nats/scope.ts';
+import { htmlPage } from '../../../lab/reports/html.tsx';
+import { junitXml } from '../../../lab/reports/junit-xml.ts';
+import { type NatsEvidence, natsReport, scopeLines } from '../../../lab/reports/nats-report.ts';
+import { judge } from '../../../lab/reports/verdict.ts';
 
 const entry = (subject: string, value: unknown, key?: string): Entry => ({
   place: placeOf(subject),
@@ -193,7 +193,30 @@ test('a sample has each type before it has one twice, and depends on the seed', 
   expect(sampleFaults(faults, 5, 1)).not.toEqual(sampleFaults(faults, 5, 2));
 });
 
-test("the program's text stays text in HTML and JUnit, and no verdict is an error", () => {
+const passedRun = {
+  fault: { id: 'kill:message:1', type: 'kill', description: '' },
+  outcome: 'passed',
+  exits: 0,
+  differences: [],
+  events: [],
+} as const;
+const passed: NatsEvidence = {
+  seed: 1,
+  runs: [passedRun, passedRun],
+  notSampled: [],
+  notCompared: [],
+  warnings: [],
+};
+
+async function pagesOf(evidence: Partial<NatsEvidence>, gaps: Gap[] = [], replay = '') {
+  const report = judge(
+    natsReport({ ...passed, ...evidence }, gaps, () => replay),
+    {},
+  );
+  return [await htmlPage(report), junitXml(report)];
+}
+
+test("the program's text stays text in HTML and JUnit", async () => {
   const text = '"><script>';
   const run = {
     fault: { id: text, type: 'kill', description: text },
@@ -202,53 +225,43 @@ test("the program's text stays text in HTML and JUnit, and no verdict is an erro
     differences: [{ type: 'lost-work', object: text, message: text }],
     events: [{ actor: 'program', text }],
   } as const;
-  const report: NatsReport = {
-    verdict: 'failed',
-    seed: 1,
+  const evidence = {
     runs: [run],
     notSampled: [text],
     notCompared: [text],
     warnings: [text],
+    unexpectedExit: { ending: text, output: text },
   };
-  for (const render of [natsHtml, natsJunit]) expect(render(report, () => text)).not.toContain('<script');
-  expect(natsJunit({ ...report, verdict: 'inconclusive', runs: [] }, () => '')).toContain('errors="1"');
-});
-
-test('a pass states its limits once, and names the few faults that its sample left out', () => {
-  const fault = { id: 'kill:message:1', type: 'kill', description: '' } as const;
-  const runs = Array(2).fill({ fault, outcome: 'passed', exits: 0, differences: [], events: [] });
-  const report: NatsReport = {
-    verdict: 'passed',
-    seed: 1,
-    runs,
-    notSampled: ['burst:message:1'],
-    notCompared: [],
-    warnings: [],
-  };
-  expect(sampleWords(report)).toEqual(['all but', 'burst:message:1']);
-  for (const render of [natsHtml, natsJunit]) {
-    expect(render(report, () => '').match(/A pass does not cover/g)).toHaveLength(1);
-    expect(render({ ...report, verdict: 'failed' }, () => '')).not.toContain('A pass');
+  for (const page of await pagesOf(evidence, [{ message: text, name: text }], text)) {
+    expect(page).not.toContain('<script');
+    expect(page).not.toContain('A pass');
   }
 });
 
-test('HTML and JUnit show the gaps of a strict test, which count as no fault', () => {
-  const gaps = {
-    fault: { id: 'strict', type: 'none', description: '' },
-    outcome: 'failed',
-    exits: 0,
-    differences: [{ type: 'command-failed', object: 'the strict check', message: 'a socket' }],
-    events: [],
+test('a pass states its limits once, and names the few faults that its sample left out', async () => {
+  expect(scopeLines({ ...passed, notSampled: ['burst:message:1'] })).toEqual([
+    'Sampled: all but burst:message:1',
+  ]);
+  for (const page of await pagesOf({})) expect(page.match(/A pass does not cover/g)).toHaveLength(1);
+});
+
+test('a gap counts as no fault, and is an error of the run that it names', async () => {
+  const idle = {
+    ...passedRun,
+    fault: { ...passedRun.fault, id: 'kill:message:2' },
+    outcome: 'timed-out',
   } as const;
-  const report: NatsReport = {
-    verdict: 'failed',
-    seed: 1,
-    runs: [gaps],
-    notSampled: [],
-    notCompared: ['a field'],
-    warnings: ['a file'],
-  };
-  for (const render of [natsHtml, natsJunit])
-    expect(render(report, () => '')).toMatch(/not verified: a socket.*a file.*a field/s);
-  expect(natsHtml(report, () => '')).toContain('0 failed, and the strict test has gaps');
+  const gaps = [{ message: 'a socket' }, { message: 'a loop', faultId: idle.fault.id }];
+  const [html, junit] = await pagesOf({ runs: [passedRun, idle], notCompared: ['a field'] }, gaps);
+  expect(html).toMatch(/UNTESTED.*1 of 2 faults passed, 0 failed.*a socket.*a loop.*a field/s);
+  expect(junit).toMatch(/tests="3" failures="0" errors="2".*name="kill:message:2">\s*<error [^>]*"a loop"/s);
+});
+
+test('a place with a varying number of results is known as not compared', () => {
+  const runs = [
+    [entry('a', 1), entry('b', 1)],
+    [entry('a', 1), entry('a', 1), entry('b', 2)],
+  ];
+  const { uncounted } = new Expectation(runs.map(results), new Scope(settingsOf({ command: ['x'] })));
+  expect([...uncounted.keys()]).toEqual(['subject a']);
 });

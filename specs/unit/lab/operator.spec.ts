@@ -127,7 +127,5 @@ test("the operator's account is the one with access to the custom resources", ()
   const manifests = [...grant('database', ''), ...grant('manager', 'example.dev')];
   expect(operatorAccount(undefined, manifests, crds)).toEqual({ account: 'default/manager' });
   expect(operatorAccount('none', manifests, crds)).toEqual({});
-  expect(operatorAccount(undefined, manifests, []).warning).toContain(
-    'one of default/database, default/manager',
-  );
+  expect(operatorAccount(undefined, manifests, []).gap).toContain('one of default/database, default/manager');
 });

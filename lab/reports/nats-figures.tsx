@@ -1,28 +1,10 @@
-// Renders the test of a NATS program as one HTML file, with a sequence diagram for each failure.
+// The figures of a NATS program's report: a sequence diagram for each failure, and a table of the faults.
 import { groupBy } from '../../schemas/group-by.ts';
-import type { NatsEvent, NatsReport, NatsRunResult } from '../nats/result.ts';
-import { List } from './check-html.tsx';
-import { htmlPage } from './html-report.tsx';
-import {
-  compactIds,
-  differenceLines,
-  failureGroups,
-  idsOf,
-  natsTotals,
-  passLimits,
-  type ReplayLine,
-} from './nats-text.ts';
+import type { NatsEvent, NatsRunResult } from '../nats/result.ts';
+import type { Drawing } from './model.ts';
 
-const WORDS = { passed: 'PASS', failed: 'FAIL', inconclusive: 'INCONCLUSIVE' };
-const TONES = {
-  passed: 'good',
-  failed: 'bad',
-  inconclusive: 'warn',
-  'timed-out': 'warn',
-  'not-reached': 'idle',
-};
+const TONES = { passed: 'good', failed: 'bad', 'timed-out': 'warn', 'not-reached': 'warn' };
 const CSS = `
-h2::first-letter { text-transform: uppercase; }
 pre { text-indent: 0; }
 .difference { color: var(--bad); font-weight: 600; }
 .sequence { display: grid; min-width: 720px; margin-top: 16px; row-gap: 8px; }
@@ -42,40 +24,29 @@ pre { text-indent: 0; }
 td .badge { display: inline-block; margin: 2px 4px 2px 0; font-weight: 400; }
 `;
 
-export function natsHtml(report: NatsReport, replay: ReplayLine): string {
-  const { verdict, runs, warnings, notCompared, notSampled } = report;
-  const body = (
-    <main>
-      <h1>
-        <span class="badge" data-tone={TONES[verdict]}>
-          {WORDS[verdict]}
-        </span>{' '}
-        {natsTotals(report)}
-      </h1>
-      {failureGroups(report).map(([run, ...others]) => (
-        <section class="card" key={run!.fault.id}>
-          <h2>{run!.fault.description}</h2>
-          {(run!.outcome === 'failed' ? differenceLines(run!) : ['The program was never idle.']).map(
-            (line) => (
-              <p class="difference" key={line}>
-                {line}
-              </p>
-            ),
-          )}
-          {run!.events.length > 0 && <Sequence events={run!.events} />}
-          <pre>{replay(run!)}</pre>
-          {others.length > 0 && <p class="muted">Also with: {idsOf(others).join(' ')}</p>}
-        </section>
+export function runDrawing(
+  differences: readonly string[],
+  events: readonly NatsEvent[],
+  closing: readonly string[],
+): Drawing {
+  const view = (
+    <div>
+      {differences.map((line) => (
+        <p class="difference" key={line}>
+          {line}
+        </p>
       ))}
-      <List title="Warnings" items={warnings} />
-      <Faults runs={runs.filter(({ fault }) => fault.id !== 'strict')} />
-      <List title="Not compared" items={notCompared} />
-      <List title="Not sampled" items={compactIds(notSampled)} />
-      <List title="Limits" items={passLimits(report)} />
-    </main>
+      {events.length > 0 && <Sequence events={events} />}
+      <pre>{closing.join('\n')}</pre>
+    </div>
   );
-  return htmlPage(`${WORDS[verdict]} NATS program`, body, CSS);
+  return { view, css: CSS };
 }
+
+export const faultsDrawing = (runs: readonly NatsRunResult[]): Drawing => ({
+  view: <Faults runs={runs} />,
+  css: CSS,
+});
 
 /** Each lane has two columns of the grid, and its lifeline runs between them. */
 function Sequence({ events }: { events: readonly NatsEvent[] }) {
