@@ -3,6 +3,7 @@ import { unescape as percentDecoded } from 'node:querystring';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Secret } from '../../schemas/secret.ts';
 import type { RunProblem, RunResult } from '../engine/result.ts';
+import { TermIndex } from './term-index.ts';
 
 /** Shorter values occur in ordinary text. */
 const MIN_LENGTH = 4;
@@ -32,10 +33,14 @@ export function redactorOf(secrets: readonly KubeObject[]): (message: string) =>
     })
     .filter(({ length }) => length >= MIN_LENGTH)
     .sort((left, right) => right.length - left.length);
-  return (message) =>
-    spellings
-      .reduce((text, value) => text.replaceAll(value, '<redacted>'), message.replace(JWT, '<redacted>'))
+  const index = new TermIndex([...new Set(spellings)]);
+  return (message) => {
+    const withoutTokens = message.replace(JWT, '<redacted>');
+    return index
+      .termsIn(withoutTokens)
+      .reduce((text, value) => text.replaceAll(value, '<redacted>'), withoutTokens)
       .replace(URL_PASSWORD, '$1<redacted>@');
+  };
 }
 
 export function redacted(result: RunResult, secrets: readonly KubeObject[]): RunResult {

@@ -10,10 +10,13 @@ test.each([VALUE, btoa(VALUE), JSON.stringify(VALUE), VALUE.replace('\n', ' ')])
   const result = {
     violation: { message },
     explanation: [message],
+    findings: [{ message, details: [message] }],
+    gaps: [{ message }],
     warnings: [message],
   } as unknown as RunResult;
-  const { violation, explanation, warnings } = redacted(result, [SECRET]);
-  for (const text of [violation!.message, ...explanation, ...warnings])
+  const { violation, explanation, findings, gaps, warnings } = redacted(result, [SECRET]);
+  const problems = [...findings, ...gaps].flatMap((one) => [one.message, ...(one.details ?? [])]);
+  for (const text of [violation!.message, ...explanation, ...problems, ...warnings])
     expect(text).toMatch(/^got "?(<redacted>\s?)+"?$/);
 });
 
