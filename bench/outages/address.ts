@@ -26,7 +26,8 @@ export async function addressLoss(): Promise<Figure[]> {
   const run = (args: readonly string[], input?: string) =>
     troupe(['--context-file', labPaths(directory).context, ...args], input);
   try {
-    await lab('up', '--nodes', '3', '--hosts', '3', '--nats', '3', '--shared', '--image', 'busybox');
+    const size = ['--nodes', '3', '--hosts', '3', '--nats', '3', '--shared'];
+    await lab('up', ...size, '--image', 'busybox', '--profile', 'troupe');
     const address = addressIn(readLab(directory)!.segments[0]!, 200);
     await run(
       ['apply', '-f', '-'],

@@ -31,6 +31,7 @@ import { partitionCuts } from '../../lab/machines/partitions.ts';
 import { type LabPlan, labPaths, type MachinePlan } from '../../lab/machines/plan.ts';
 import { enterMachineCommand, powerOf } from '../../lab/machines/power.ts';
 import { killProcesses, pauseProcesses, resumeProcesses } from '../../lab/machines/processes.ts';
+import { checkProfile } from '../../lab/machines/profile.ts';
 import { removeLab } from '../../lab/machines/removal.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
@@ -192,6 +193,7 @@ async function up(session: Session, names: string[], flags: LabFlags): Promise<v
   if (existing) {
     requireCompleteLab(existing);
     checkSameTopology(existing, requested, flags);
+    if (requested.profile) checkProfile(existing, requested.profile);
     await (await import('../../lab/machines/image-updates.ts')).updateImages(existing, images, session.clock);
     session.print(`lab "${existing.name}" is already up: ${existing.directory}`);
     return printStatus(session, existing, flags);

@@ -25,6 +25,7 @@ import { bytesOf, cpuMillis, parseQuantity } from '../../schemas/quantity.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
+import { profileFlag } from '../sim/flags.ts';
 import { type LivenessFlags, parseLivenessFlags } from '../up/liveness-flags.ts';
 import {
   parseLoadBalancerPool,
@@ -53,6 +54,7 @@ export interface LabFlags extends LivenessFlags, ServiceFlags {
   readonly full?: boolean;
   readonly cpu?: string;
   readonly memory?: string;
+  readonly profile?: string;
   readonly output?: string;
 }
 
@@ -114,6 +116,7 @@ export function parseLabTopology(
     isShared: flags.shared ?? false,
     capacityOverride: parseCapacity(flags),
     hostArgs: hostArguments(flags),
+    profile: profileFlag(flags),
     natsServer: session.io.env.NATS_SERVER && findServer(session.io.env),
   };
 }
@@ -122,6 +125,8 @@ function parseMembers(flags: LabFlags): number {
   const members = parseCountFlag('members', flags.members, 0, MAX_MEMBERS);
   const other = NOT_WITH_MEMBERS.find((flag) => flags[flag] !== undefined);
   if (members > 0 && other) throw new UsageError(`--members cannot be combined with --${other}`, 'lab');
+  if (members > 0 && flags.profile === 'kubernetes')
+    throw new UsageError('--members cannot be combined with --profile kubernetes', 'lab');
   return members;
 }
 

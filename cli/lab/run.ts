@@ -2,28 +2,24 @@
 
 import { timeLabel } from '../../dashboard/timeline/axis.ts';
 import { definitionsFor } from '../../lab/engine/request-outcomes.ts';
-import type { RunResult } from '../../lab/engine/result.ts';
+import type { RunProblem, RunResult } from '../../lab/engine/result.ts';
 import { requireCompleteLab } from '../../lab/machines/completeness.ts';
 import { createLab } from '../../lab/machines/creation.ts';
 import { updateImages } from '../../lab/machines/image-updates.ts';
 import { checkImages } from '../../lab/machines/images.ts';
 import { readLab, requireRoot, startLab } from '../../lab/machines/lab.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
+import { checkProfile } from '../../lab/machines/profile.ts';
 import { LeaseClient } from '../../lab/machines/scenario/lease-client.ts';
-import {
-  checkHealthy,
-  checkProfile,
-  cleanupOf,
-  onFailedPull,
-  onInheritedClaim,
-  runOnMachines,
-} from '../../lab/machines/scenario/machine-run.ts';
+import { cleanupOf, onInheritedClaim, waitForDeletions } from '../../lab/machines/scenario/leftovers.ts';
+import { checkHealthy, onFailedPull, runOnMachines } from '../../lab/machines/scenario/machine-run.ts';
 import { MachineWorld } from '../../lab/machines/scenario/machine-world.ts';
 import { checkMachineSupport } from '../../lab/machines/scenario/support.ts';
 import { usedLabImages } from '../../lab/machines/used-images.ts';
 import { singleRunOutcome } from '../../lab/reports/build.ts';
 import { appliedObjects } from '../../lab/scenarios/scenario.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
+import type { KubeObject } from '../../schemas/object.ts';
 import { UsageError } from '../errors.ts';
 import { printableLine } from '../print/printable.ts';
 import type { Session } from '../session.ts';
@@ -35,7 +31,7 @@ import { moduleLoader, requireOwn, type UserCode } from '../sim/user-modules.ts'
 import { Progress } from '../up/progress.ts';
 import { checkSameTopology, type LabFlags, parseLabImages, parseLabTopology } from './flags.ts';
 
-type Flags = LabFlags & RunFlags & { readonly strict?: boolean };
+type Flags = LabFlags & RunFlags;
 
 export async function runLabScenario(session: Session, names: string[], flags: Flags): Promise<number> {
   if (names.length > 0) throw new UsageError(`unexpected arguments: ${names.join(' ')}`, 'lab run');
@@ -68,6 +64,21 @@ async function imagesOf(flags: Flags, objects: Inputs['objects']): Promise<strin
   return archived.length > 0 ? [...images, ...usedLabImages(objects, archived)] : images;
 }
 
+/** A lab that is up must fit the scenario. Errors: `SETUP`. */
+function findLab(session: Session, { cluster }: Inputs['scenario'], flags: Flags) {
+  const topology = { ...flags, nodes: `${cluster.nodes.length}`, hosts: `${cluster.hosts}` };
+  const requested = { ...parseLabTopology(session, topology), profile: cluster.profile };
+  requireRoot();
+  const existing = readLab(requested.directory);
+  if (existing) {
+    requireCompleteLab(existing);
+    checkSameTopology(existing, requested, topology);
+    checkProfile(existing, cluster.profile);
+    checkHealthy(existing);
+  }
+  return { requested, existing };
+}
+
 async function runInLab(
   session: Session,
   { objects, scenario, code }: Inputs & { readonly code: UserCode },
@@ -81,20 +92,7 @@ async function runInLab(
   const images = await imagesOf(flags, [...objects, ...appliedObjects(scenario.steps)]);
   const { definitions: given, invariants } = code;
   const definitions = [...given, ...definitionsFor(scenario)];
-  const topology = {
-    ...flags,
-    nodes: `${scenario.cluster.nodes.length}`,
-    hosts: `${scenario.cluster.hosts}`,
-  };
-  const requested = { ...parseLabTopology(session, topology), profile: scenario.cluster.profile };
-  requireRoot();
-  const existing = readLab(requested.directory);
-  if (existing) {
-    requireCompleteLab(existing);
-    checkSameTopology(existing, requested, topology);
-    checkProfile(existing, scenario.cluster);
-    checkHealthy(existing);
-  }
+  const { requested, existing } = findLab(session, scenario, flags);
   const progress = new Progress(stderr, clock);
   const plan = existing ?? (await createLab(requested, clock));
   await using leases = new LeaseClient(plan, !existing);
@@ -112,28 +110,40 @@ async function runInLab(
         'see docs/guides/lab.md#use-your-own-images',
     ),
   );
-  onInheritedClaim(world, ({ metadata: { namespace, name } }) =>
-    warnings.push(
-      `PersistentVolumeClaim ${namespace}/${name} is older than this run, and may hold the data of an earlier one. ` +
-        `To remove it: troupe --context-file ${target.contextFile} delete pvc ${name} -n ${namespace}`,
-    ),
-  );
+  const nextStep = (text: string): void => {
+    step.done();
+    step = progress.step(text);
+  };
   const onPhase = (phase: 'faults' | 'recovery'): void => {
     // From here on, a fault can be the cause.
     stopPullWarnings();
-    step.done();
-    step = progress.step(
+    nextStep(
       phase === 'faults' ? `injecting faults for ${timeLabel(scenario.durationMs)}` : 'waiting for recovery',
     );
   };
   const options = { objects, scenario, seed, invariants, signal, onPhase };
+  await waitForDeletions(world, options);
+  const gaps: RunProblem[] = [];
+  onInheritedClaim(world, (claim) => gaps.push(inheritedClaimGap(claim, target.contextFile)));
   const cleanUp = existing && cleanupOf(world, options);
   try {
-    return await runOnMachines(world, options, flags.report);
+    const result = await runOnMachines(world, options, {
+      directory: flags.report,
+      onStart: () => nextStep('collecting the logs'),
+      onWritten: (lines) => step.update(`writing the report: ${lines} lines of logs`),
+    });
+    return { ...result, gaps: [...result.gaps, ...gaps] };
   } finally {
     step.done();
     await cleanUp?.().catch((error: Error) =>
       warnings.push(`the run's objects remain in the lab: ${error.message}`),
     );
   }
+}
+
+function inheritedClaimGap({ metadata: { namespace, name } }: KubeObject, contextFile: string): RunProblem {
+  const message =
+    `PersistentVolumeClaim ${namespace}/${name} is older than this run, and may hold the data of an earlier one. ` +
+    `To remove it: troupe --context-file ${contextFile} delete pvc ${name} -n ${namespace}`;
+  return { type: 'old-claim', name: `old-claim:${namespace}/${name}`, message };
 }

@@ -1,6 +1,7 @@
 // Declares the verbs of `troupe lab`, each with its own flags and help.
 import { type Command, Option } from 'commander';
 import { collectRepeated } from '../command.ts';
+import { declareVerdictFlags } from '../sim/deliver.ts';
 import { declareInputs, declareModulesAndReport } from '../sim/flags.ts';
 import { declareLiveness } from '../up/liveness-flags.ts';
 import { declareServices } from '../up/service-flags.ts';
@@ -32,12 +33,14 @@ export function declareLab(lab: Command): void {
     'run',
     '',
     description,
-    '-f app/ --image app.tar --scenario node-loss.yaml --strict --report out/',
+    '-f app/ --image app.tar --scenario node-loss.yaml --report out/',
   );
-  declareModulesAndReport(declareInputs(declareImages(run)))
+  declareVerdictFlags(declareModulesAndReport(declareInputs(declareImages(run))))
     .option('--seed <number>', 'picks targets and moments (default: 1)')
-    .option('--profile <name>', "kubernetes turns off what is more forgiving (default: the scenario's)")
-    .option('--strict', 'fail the run if it has a warning, such as a fault that hit nothing');
+    .option(
+      '--profile <name>',
+      "kubernetes, or troupe, if you deploy on Troupe (default: the scenario's, or kubernetes)",
+    );
 }
 
 function addVerb(
@@ -62,6 +65,10 @@ function declareTopology(up: Command): void {
     .option('--nats <number>', 'number of NATS servers, named s1, ...: 1 or 3 (default: 1)')
     .option('--segments <number>', 'number of routed subnets (default: 1)')
     .option('--shared', "run hosts and NATS servers on the nodes' machines")
+    .option(
+      '--profile <name>',
+      'kubernetes, or troupe, if you deploy on Troupe (default: kubernetes; with --members, troupe)',
+    )
     .option('--leaf <node>', 'connect this node through a NATS leaf node; may be repeated', collectRepeated)
     .option('--cpu <quantity>', 'CPU capacity of each node (default: its share of this computer)')
     .option('--memory <quantity>', 'memory capacity of each node (default: its share of this computer)');

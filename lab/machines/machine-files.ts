@@ -2,6 +2,7 @@
 // runs. They are rewritten before each start. Files that the programs create are left unchanged.
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { AgentLimits } from '../../actors/node/agent/limits.ts';
 import { INJECTED_KILLS } from '../../actors/node/drivers/runtime/injected-kills.ts';
 import { createStateDirectory, nodeResourceNames, writePlan } from '../../daemon/state/state-directory.ts';
 import { programPath, roleArguments } from '../../daemon/supervision/roles.ts';
@@ -23,8 +24,14 @@ import {
 /** Pipes the file $0 to a command once it exists, so that the command loads while the first host starts. */
 const WITH_TOKEN = '{ until [ -s "$0" ]; do sleep 0.05; done; cat "$0"; } | "$@"';
 
-const KUBERNETES_NODE = { limits: { ...KUBELET_LIMITS, rulesDebounceMs: PROXY_DELAY_MS } };
-const KUBERNETES_HOST = ['--node-monitor-grace-period', `${NODE_GRACE_PERIOD_MS / 1_000}s`];
+const GRACE_PERIOD_FLAG = '--node-monitor-grace-period';
+const KUBERNETES_HOST = [GRACE_PERIOD_FLAG, `${NODE_GRACE_PERIOD_MS / 1_000}s`];
+
+/** kubelet's heartbeats can be too rare for the user's own grace period, so the nodes then keep Troupe's. */
+function kubernetesLimits({ hostArgs }: LabPlan): Partial<AgentLimits> {
+  const limits = hostArgs?.includes(GRACE_PERIOD_FLAG) ? { drainMs: KUBELET_LIMITS.drainMs } : KUBELET_LIMITS;
+  return { ...limits, rulesDebounceMs: PROXY_DELAY_MS };
+}
 
 /** The switch runs the registry. */
 export function writeSwitchFiles(plan: LabPlan): void {
@@ -42,7 +49,7 @@ export function writeMachineFiles(plan: LabPlan, machine: MachinePlan): void {
       runtime: 'containerd',
       capacity: plan.capacity,
       registryMirrors: { _default: registryUrl(plan) },
-      ...(plan.profile === 'kubernetes' && KUBERNETES_NODE),
+      ...(plan.profile === 'kubernetes' && { limits: kubernetesLimits(plan) }),
       ...nodeResourceNames(stateDirectory.directory),
     });
   }

@@ -35,7 +35,7 @@ export interface LabPlan {
   readonly natsServer?: string;
   /** The nodes that reach the cluster through a leaf node on their own machine. */
   readonly leaves?: readonly string[];
-  /** Default: `troupe`. A lab with members has no other. */
+  /** Absent for a lab with members, and one that 0.11 created. Those have the profile `troupe`. */
   readonly profile?: ProfileName;
 }
 
@@ -64,6 +64,7 @@ export interface LabPlanOptions {
   readonly hostArgs?: readonly string[];
   readonly natsServer?: string;
   readonly leaves?: readonly string[];
+  /** Default: `kubernetes`. It does not apply with members. */
   readonly profile?: ProfileName;
   /** Whether the system already has a route to a range. The lab avoids such ranges. */
   readonly isRouted: (cidr: string) => boolean;
@@ -105,7 +106,7 @@ export function labPlan(options: LabPlanOptions): LabPlan {
     }
   };
   add('node', options.nodes);
-  const { hostArgs, natsServer, leaves, members, profile } = options;
+  const { hostArgs, natsServer, leaves, members, profile = 'kubernetes' } = options;
   if (members) {
     const withMembers = machines.map((machine, index) => (index < members ? asMember(machine) : machine));
     return { name, cluster, directory, segments, machines: withMembers, hostArgs, natsServer };

@@ -20,7 +20,7 @@ let lab: SpecLab;
 
 jest.setTimeout(180_000);
 beforeAll(async () => {
-  lab = await startLab('--nodes', '2', '--image', 'nginx');
+  lab = await startLab('--nodes', '2', '--image', 'nginx', '--profile', 'kubernetes');
 });
 afterAll(async () => {
   rmSync(work, { recursive: true });
@@ -98,10 +98,9 @@ test('the other faults of machines and packets are injected and healed, even whe
     'clock-skew': { at: '2s', offset: '5s' },
   };
   const faults = types.map((type) => ({ type, ...(fields[type] ?? { at: '2s' }) }) as StepSpec);
-  const report = await run(
-    0,
-    commandLine('spread.yaml', { duration: '5s', faults, invariants: [{ type: 'converges', within: '2m' }] }),
-  );
+  const spec = { duration: '5s', faults, invariants: [{ type: 'converges', within: '2m' }] } as const;
+  // Faults that overlap limit each other, as a stalled disk does a power cut. Those gaps are warnings here.
+  const report = await run(0, [...commandLine('spread.yaml', spec), '--no-strict']);
   expect(report.faults.filter(({ hits }) => hits > 0).map(({ type }) => type)).toEqual(types);
   expect(report.warnings.filter((text) => /ended early|interrupted/.test(text))).toEqual([]);
   expect(faultyMachines()).toBe('');

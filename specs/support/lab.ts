@@ -34,7 +34,10 @@ export interface SpecLab {
   remove(): Promise<string[]>;
 }
 
-/** `flags` are extra flags for `lab up`, such as `--nodes 2`. `--nats`, `--leaf` and `--members` use the newer nats-server. */
+/**
+ * `flags` are extra flags for `lab up`, such as `--nodes 2`. Most specs test Troupe itself, so the profile is `troupe`
+ * unless they set another. `--nats`, `--leaf` and `--members` use the newer nats-server.
+ */
 export async function startLab(...flags: string[]): Promise<SpecLab> {
   const directory = await mkdtemp('/tmp/tlab-');
   const name = `spec${process.pid}`;
@@ -54,7 +57,7 @@ export async function startLab(...flags: string[]): Promise<SpecLab> {
     return code === 0 ? left : [`lab down ended with ${code}: ${stderr}`, ...left];
   };
   try {
-    await lab('up', '--image', 'busybox', ...flags);
+    await lab('up', '--image', 'busybox', '--profile', 'troupe', ...flags);
   } catch (error) {
     await remove();
     throw error;

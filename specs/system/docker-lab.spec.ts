@@ -74,7 +74,7 @@ test("lab run takes what docker save writes from each image store, and still has
   writeFileSync(path('pod.json'), JSON.stringify(object('v1', 'Pod', 'all', { containers })));
   writeFileSync(path('scenario.json'), JSON.stringify(scenario));
   const result = await troupe([
-    ...['lab', 'run', '--strict', '--name', `saved${process.pid}`],
+    ...['lab', 'run', '--name', `saved${process.pid}`],
     ...['-f', path('pod.json'), '--scenario', path('scenario.json')],
     ...stores.flatMap((store) => ['--image', path(`${store}.tar`)]),
   ]);

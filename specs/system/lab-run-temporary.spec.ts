@@ -41,7 +41,7 @@ function commandLine(manifest: string, spec: ScenarioSpec): string[] {
 test("a user's kind and invariants pass, and the lab is removed", async () => {
   const steps = [{ type: 'send', object: 'payment/first', event: { type: 'confirm' } }] as const;
   const args = commandLine('payment.yaml', { duration: '2s', steps });
-  const flags = ['--profile', 'kubernetes', '--module', join(EXAMPLES, 'payment.ts'), '-o', 'json'];
+  const flags = ['--module', join(EXAMPLES, 'payment.ts'), '-o', 'json'];
   const result = await troupe([...args, ...flags]);
   expect(result).toMatchObject({ code: 0 });
   const { passingExample } = JSON.parse(result.stdout) as Report;

@@ -1,4 +1,4 @@
-// What makes `troupe lab run` fail or warn, and the Events and logs of its report.
+// What makes `troupe lab run` fail or leave something untested, and the Events and logs of its report.
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { imageOf, writeOciArchive } from '../../lab/registry/image.ts';
@@ -14,7 +14,7 @@ let lab: SpecLab;
 
 jest.setTimeout(240_000);
 beforeAll(async () => {
-  lab = await startLab('--nodes', '1', '--image', 'busybox');
+  lab = await startLab('--nodes', '1', '--profile', 'kubernetes');
 });
 afterAll(async () => {
   rmSync(work, { recursive: true });
@@ -147,7 +147,7 @@ test('a paused TCP server is an outage, although the kernel accepts its connecti
   expect(result.violation).toMatchObject({ subject: 'Service default/cache' });
 });
 
-test('warnings are in the headline, and with --strict an inherited claim fails the next run', async () => {
+test('a fault that tests too little, an endless Job and an inherited claim are gaps', async () => {
   const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Mi' } } };
   const mounted = shell('sleep 999', { volumeMounts: [{ name: 'data', mountPath: '/data' }] });
   const set = workload(
@@ -162,49 +162,54 @@ test('warnings are in the headline, and with --strict an inherited claim fails t
     { type: 'clock-skew', target, offset: '1s', duration: '1s' },
     { type: 'pod-kill', target, count: '50%' },
   ];
-  const first = await run([set, job('endless', 'sleep 999')], { steps, invariants: [] });
-  expect(first.report.warnings).toEqual(
-    [/^clock-skew /, /^Job default\/endless did not finish/, /^pod-kill .* never hit/].map((text) =>
+  const claim = object('v1', 'PersistentVolumeClaim', 'data-set-0', spec);
+  await lab.client.apply(claim);
+  const first = await run([set, job('endless', 'sleep 999')], { steps });
+  expect([first.code, ...first.report.gaps.toSorted()]).toEqual([
+    3,
+    ...[/^Job default\/endless did not finish/, /^clock-skew /, /^pod-kill .* never hit/].map((text) =>
       expect.stringMatching(text),
     ),
-  );
-  expect([first.code, first.stdout]).toEqual([
-    0,
-    expect.stringMatching(/^UNCHECKED .* with 3 warnings: clock-skew/m),
   ]);
-  expect(first.html).toContain('UNCHECKED');
+  for (const text of [first.stdout, first.html]) expect(text).toContain('UNTESTED');
 
-  const second = await run([set], {}, '--strict');
-  expect([second.code, second.stdout]).toEqual([1, expect.stringMatching(/^FAIL .*--strict.*data-set-0/m)]);
-  expect(second.junit).toMatch(/failures="1".*<failure type="warning"/s);
-  const removal = second.report.warnings[0]!.split(': troupe ')[1]!;
+  const second = await run([set], {});
+  expect([second.code, second.stdout]).toEqual([3, expect.stringContaining('old-claim:default/data-set-0')]);
+  const removal = second.report.gaps[0]!.split(': troupe ')[1]!;
   expect(await troupe(removal.split(' '))).toMatchObject({ code: 0 });
-  expect(await run([set], {}, '--strict')).toMatchObject({ code: 0, report: { warnings: [] } });
+  expect(await run([set], {})).toMatchObject({ code: 0, report: { warnings: [] } });
 });
 
-test('a crash and a drained rollout are warnings, and the profile of a lab cannot change', async () => {
-  const labels = { app: 'web' };
-  const server = shell('nc -ll -p 7000 -e true');
-  const template = { metadata: { labels }, spec: { ...QUICK, containers: [server] } };
+test('a crash fails the run although a fault can fail its probe, and a kill for that probe does not', async () => {
+  const serve = "echo ok >/tmp/index.html; trap 'exit 0' TERM; httpd -p 80 -h /tmp";
+  const livenessProbe = {
+    httpGet: { port: 80 },
+    periodSeconds: 1,
+    failureThreshold: 2,
+    initialDelaySeconds: 1,
+  };
+  const crash = 'until [ -e /tmp/crash ]; do sleep 0.2; done; sleep 2; echo no database; exit 3';
   const objects = [
-    object('apps/v1', 'Deployment', 'web', { selector: { matchLabels: labels }, template }),
-    object('v1', 'Service', 'web', { selector: labels, ports: [{ port: 7000 }] }),
-    pod('crasher', 'until [ -e /tmp/crash ]; do sleep 0.2; done; sleep 2; echo no database; exit 3'),
+    pod('probed', `${serve}; sleep 999 & wait`, { livenessProbe }),
+    pod('crasher', `${serve}; ${crash}`, { livenessProbe: { ...livenessProbe, failureThreshold: 99 } }),
   ];
   const steps: StepSpec[] = [
     { type: 'exec', target: 'crasher', command: ['touch', '/tmp/crash'] },
-    { type: 'wait', duration: '3s' },
-    { type: 'rollout', object: 'deployment/web' },
+    { type: 'network-loss', target: { kind: 'Pod' }, count: 'all', duration: '5s' },
   ];
-  const { code, report } = await run(objects, { steps }, '--strict');
-  expect([code, ...report.warnings]).toEqual([
+  const { code, stdout, report, result } = await run(objects, { steps });
+  expect([code, ...report.findings]).toEqual([
     1,
-    'Container main of Pod default/crasher has exited with code 3, which no fault caused\n  | no database',
-    expect.stringMatching(/^the rollout of Deployment default\/web can lose requests on Kubernetes/),
+    'Container main of Pod default/crasher has exited with code 3, which no fault caused',
   ]);
-  await expect(run(objects, {}, '--profile', 'kubernetes')).rejects.toThrow(
-    'has the profile troupe and not kubernetes',
+  expect(stdout).toMatch(/\| no database\n.*exit:default\/crasher/);
+  expect(result.events).toContainEqual(
+    expect.objectContaining({
+      object: 'Pod default/probed',
+      message: expect.stringContaining('failed liveness'),
+    }),
   );
+  expect(await run(objects, { steps }, '--accept', 'exit:default/crasher')).toMatchObject({ code: 0 });
 });
 
 test('each run gets the build in its image archive, although the node has the tag already', async () => {

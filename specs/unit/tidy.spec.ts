@@ -154,6 +154,8 @@ const MESSAGE_READERS = [
   'actors/runtime/ledger/deliveries.ts',
   // Kubernetes' VolumeSnapshotError has only a message and a time.
   'cli/volumes/catalog.ts',
+  // As in Kubernetes, only the message of a Killing Event says that a probe has failed.
+  'lab/machines/scenario/exit-causes.ts',
   // It removes a container's log from a message, which can be wrapped in that of a user's error.
   'schemas/last-lines.ts',
   // nats-server and its client

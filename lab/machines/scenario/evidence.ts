@@ -6,7 +6,7 @@ import { labelOf } from '../../engine/objects.ts';
 import { lastLines } from '../../engine/output-tail.ts';
 import type { RunEvent, RunResult } from '../../engine/result.ts';
 import { redacted, redactorOf } from '../../reports/redaction.ts';
-import { presentLogs } from './log-files.ts';
+import { type LogOutput, presentLogs } from './log-files.ts';
 import { type ObservedWorld, PodLogs } from './pod-logs.ts';
 
 const MAX_EVENTS = 1_000;
@@ -43,10 +43,10 @@ export class EvidenceCollector {
   }
 
   /** Adds the Events and logs so far, and removes the values of Secrets. It writes whole logs to `directory`. */
-  async addTo(result: RunResult, directory?: string): Promise<RunResult> {
+  async addTo(result: RunResult, directory?: string, onWritten?: LogOutput['onWritten']): Promise<RunResult> {
     const zeroMs = this.#zeroMs ?? this.#world.clock.now();
     const kept = (await this.#logs?.read()) ?? [];
-    const logs = await presentLogs(kept, result, { zeroMs, redact: this.redactor(), directory });
+    const logs = await presentLogs(kept, result, { zeroMs, redact: this.redactor(), directory, onWritten });
     const events = [...this.#events.values()]
       .map((event) => ({ ...event, atMs: Math.round(event.atMs - zeroMs) }))
       .sort((left, right) => left.atMs - right.atMs);

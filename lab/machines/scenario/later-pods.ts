@@ -15,10 +15,10 @@ export interface LaterPod {
   readonly name: string;
 }
 
-/** Returns an idempotent function that stops following, and warns of the pods that a side has missed. */
+/** Returns an idempotent function that stops following, and reports the pods that a side has missed. */
 export function followLaterPods(
   fault: TargetedFault,
-  { targets, peers, warn }: Pick<Injection, 'targets' | 'peers' | 'warn'>,
+  { targets, peers, gap }: Pick<Injection, 'targets' | 'peers' | 'gap'>,
   objects: ObjectIndex,
   add: (pod: LaterPod) => void,
 ): () => void {
@@ -35,12 +35,15 @@ export function followLaterPods(
   const unsubscribe = objects.onChange(({ object: pod }) => {
     const name = pathOf(pod);
     if (!isKind(pod, 'Pod') || seen.has(name) || sides.size === 0) return;
-    if (seen.size >= maxSeen) return warn(`follows only the first ${MAX_LATER_PODS} new pods`);
+    if (seen.size >= maxSeen)
+      return gap(`follows only the first ${MAX_LATER_PODS} new pods. Let it end earlier`);
     seen.add(name);
     for (const [key, side] of sides) {
       if (!side.selects(pod)) continue;
-      if (pod.spec?.hostNetwork) return warn(`does not affect the new pod ${name}, which uses hostNetwork`);
-      if (side === paired) warn(`does not have the new pod ${name} among its targets`);
+      if (pod.spec?.hostNetwork)
+        return gap(`does not affect the new pod ${name}, which uses hostNetwork. Select its Node`);
+      if (side === paired)
+        gap(`does not have the new pod ${name} among its targets. To include it, set count to all`);
       else if (side.admit(pod)) return add({ side: key, name });
     }
   });
@@ -48,7 +51,9 @@ export function followLaterPods(
     unsubscribe();
     for (const [key, side] of sides)
       for (const workload of side.missedWorkloads())
-        warn(`lost one of its ${key} in ${workload}, and does not have the replacement among them`);
+        gap(
+          `lost one of its ${key} in ${workload}, and does not have the replacement among them. Select all its pods`,
+        );
     sides.clear();
   };
 }

@@ -104,9 +104,9 @@ export class LeaseClient implements AsyncDisposable {
 
   async #request(request: LeaseRequest): Promise<LeaseEffect> {
     await this.#send(request);
-    const { error, hits = [], warnings = [], hasHit = false } = await this.#reply(request.id);
+    const { error, hits = [], gaps = [], warnings = [], hasHit = false } = await this.#reply(request.id);
     if (error !== undefined) throw new TroupeError('SETUP', error);
-    return { hits, warnings, hasHit };
+    return { hits, gaps, warnings, hasHit };
   }
 
   #reply(id: number): Promise<LeaseReply> {

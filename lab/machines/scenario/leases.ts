@@ -45,6 +45,9 @@ export type MachineFault = LocalFault | StoredFault;
 export interface LeaseEffect {
   /** For each fault of the lease, how many things it has hit since the last report. */
   readonly hits: readonly number[];
+  /** How the faults have tested less than was asked for. */
+  readonly gaps: readonly string[];
+  /** Short lapses, which no setting avoids. */
   readonly warnings: readonly string[];
   /** Whether the lease has had a hit so far. A TCP segment without data is none, unless it asks for a connection. */
   readonly hasHit: boolean;
@@ -54,6 +57,7 @@ export interface LeaseEffect {
 interface Outcome {
   readonly hits: number[];
   reported: readonly number[];
+  readonly gaps: Set<string>;
   readonly warnings: Set<string>;
   /** Only for a traffic fault: whether its hit counter has been seen above zero. */
   hasHitData?: boolean;
@@ -86,13 +90,13 @@ export class FaultLeases {
 
   /** If one fault fails, the others are healed. */
   async acquire(id: number, faults: readonly MachineFault[]): Promise<LeaseEffect> {
-    this.#warnOfGaps();
+    this.#noteGaps();
     this.active.set(id, faults);
     const hits = faults.map((fault) =>
       Number(fault.type === 'off' && powerOf(this.#directoryOf(fault.machine)) !== 'off'),
     );
     const hasHitData = faults[0]?.type === 'traffic' ? false : undefined;
-    this.#outcomes.set(id, { hits, reported: [], warnings: new Set(), hasHitData });
+    this.#outcomes.set(id, { hits, reported: [], gaps: new Set(), warnings: new Set(), hasHitData });
     this.#throttles.set(
       id,
       faults.flatMap((fault) =>
@@ -101,7 +105,7 @@ export class FaultLeases {
     );
     try {
       if (faults.some(isStored)) await this.#store(id, faults.filter(isStored));
-      for (const warning of await this.#cutPower(faults)) this.#warn(id, warning);
+      for (const warning of await this.#cutPower(faults)) this.#addGap(id, warning);
       await this.#reconcile(faults);
       return this.#report(id);
     } catch (error) {
@@ -121,7 +125,7 @@ export class FaultLeases {
   async end(id: number): Promise<void> {
     const faults = this.active.get(id);
     if (!faults) return;
-    this.#warnOfGaps();
+    this.#noteGaps();
     await this.#countCuts(id, faults);
     await this.#countPackets(
       [id],
@@ -184,7 +188,7 @@ export class FaultLeases {
         undefined,
         refresh,
       ).catch((error: Error) => {
-        for (const id of ids) this.#warn(id, `could not be applied to a restarted pod: ${error.message}`);
+        for (const id of ids) this.#addGap(id, `could not be applied to a restarted pod: ${error.message}`);
       });
       return false;
     });
@@ -218,6 +222,10 @@ export class FaultLeases {
     this.#outcomes.get(id)?.warnings.add(message);
   }
 
+  #addGap(id: number, message: string): void {
+    this.#outcomes.get(id)?.gaps.add(message);
+  }
+
   #hasHit(id: number): boolean {
     const outcome = this.#outcomes.get(id);
     return outcome?.hasHitData ?? outcome?.hits.some(Boolean) ?? false;
@@ -225,26 +233,28 @@ export class FaultLeases {
 
   #report(id: number): LeaseEffect {
     const outcome = this.#outcomes.get(id);
-    if (!outcome) return { hits: [], warnings: [], hasHit: false };
+    if (!outcome) return { hits: [], gaps: [], warnings: [], hasHit: false };
     const hits = outcome.hits.map((count, index) => count - (outcome.reported[index] ?? 0));
+    const gaps = [...outcome.gaps];
     const warnings = [...outcome.warnings];
     outcome.reported = [...outcome.hits];
+    outcome.gaps.clear();
     outcome.warnings.clear();
-    return { hits, warnings, hasHit: this.#hasHit(id) };
+    return { hits, gaps, warnings, hasHit: this.#hasHit(id) };
   }
 
   /** Call it before each change, which can apply an ended fault again. */
-  #warnOfGaps(): void {
+  #noteGaps(): void {
     const tags = readSenderTags(this.#plan);
     for (const [id, faults] of this.active) {
       if (faults.some((fault) => hasEnded(this.#plan, fault, leaseName(id))))
-        this.#warn(id, 'was ended early from outside the run, such as by troupe lab heal');
+        this.#addGap(id, 'was ended early from outside the run, such as by troupe lab heal');
       if (
         faults.some(
           (fault) => fault.type === 'traffic' && taggedPods(fault).some((pod) => (tags[pod] ?? 0) > MAX_TAG),
         )
       )
-        this.#warn(id, `covers NodePorts, load balancers and host ports for only ${MAX_TAG} pods`);
+        this.#addGap(id, `covers NodePorts, load balancers and host ports for only ${MAX_TAG} pods`);
     }
   }
 

@@ -14,6 +14,8 @@ const MAX_EXCERPT_LINE_LENGTH = 2_000;
 /** The excerpt starts at most this long before its first moment, and ends at most this long after the violation. */
 const MARGIN_MS = 5_000;
 const MAX_NAME_LENGTH = 200;
+/** Timers, such as that of the progress line, run between two writes. */
+const LINES_PER_WRITE = 5_000;
 
 type NearLine = ExcerptLine & { readonly index: number; readonly distance: number };
 
@@ -23,17 +25,24 @@ export interface LogOutput {
   readonly redact: (text: string) => string;
   /** The directory of the report. Without it, no file is written. */
   readonly directory?: string;
+  /** Called with the number of lines that all files have so far. */
+  readonly onWritten?: (lines: number) => void;
 }
 
 export async function presentLogs(
   podLogs: readonly PodLog[],
   result: RunResult,
-  { zeroMs, redact, directory }: LogOutput,
+  { zeroMs, redact, directory, onWritten }: LogOutput,
 ): Promise<Pick<RunResult, 'logs' | 'logExcerpt'>> {
   const moments = momentsOf(result);
   const counts = new Map<string, number>();
   const logs: ContainerLog[] = [];
   let nearest: NearLine[] = [];
+  let written = 0;
+  const onLines = (count: number): void => {
+    written += count;
+    onWritten?.(written);
+  };
   for (const { identity, kept, error } of podLogs) {
     const lines = kept.lines().map(({ atMs, text }) => ({ atMs: Math.round(atMs - zeroMs), text }));
     const { droppedBytes } = kept;
@@ -41,7 +50,7 @@ export async function presentLogs(
     const file = directory === undefined ? undefined : fileOf(identity, counts);
     if (file) {
       await mkdir(join(directory!, 'logs'), { recursive: true });
-      await writeFile(join(directory!, file), fileText(lines, droppedBytes, error, redact));
+      await writeFile(join(directory!, file), fileParts(lines, droppedBytes, error, redact, onLines));
     }
     const tail = lines.slice(-MAX_TAIL_LINES).map(({ text }) => text);
     const text = lastLines(tail.join('\n'), MAX_TAIL_LENGTH);
@@ -70,17 +79,22 @@ function fileOf({ pod, container, restartCount }: PodLog['identity'], counts: Ma
   return `logs/${name}${count > 1 ? `.${count}` : ''}.log`;
 }
 
-function fileText(
+function* fileParts(
   lines: readonly LogLine[],
   droppedBytes: number,
   error: string | undefined,
   redact: LogOutput['redact'],
-): string {
-  return [
-    droppedBytes > 0 ? `(${droppedBytes} earlier bytes are left out: a run keeps ${MAX_LOG_BYTES})\n` : '',
-    ...lines.map(({ atMs, text }) => `${(atMs / 1_000).toFixed(3).padStart(9)}s ${redact(text)}\n`),
-    error ? `(later lines may be missing: ${redact(error)})\n` : '',
-  ].join('');
+  onLines: (count: number) => void,
+): Generator<string> {
+  if (droppedBytes > 0) yield `(${droppedBytes} earlier bytes are left out: a run keeps ${MAX_LOG_BYTES})\n`;
+  for (let start = 0; start < lines.length; start += LINES_PER_WRITE) {
+    const part = lines.slice(start, start + LINES_PER_WRITE);
+    yield part
+      .map(({ atMs, text }) => `${(atMs / 1_000).toFixed(3).padStart(9)}s ${redact(text)}\n`)
+      .join('');
+    onLines(part.length);
+  }
+  if (error) yield `(later lines may be missing: ${redact(error)})\n`;
 }
 
 /** A final check finds the damage long after it was done, so the last fault before it counts too. Sorted. */

@@ -134,12 +134,12 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
 
   inject(fault: WorldFault, injection: Injection): Promise<Heal> {
     const warning = wholeNodeWarning(fault, injection, this.objects);
-    if (warning) injection.warn(warning);
+    if (warning) injection.gap(warning);
     return this.exits.during(fault, injection, () => this.#inject(fault, injection));
   }
 
   async #inject(fault: WorldFault, injection: Injection): Promise<Heal> {
-    const { targets, durationMs, hit, warn } = injection;
+    const { targets, durationMs, hit, warn, gap } = injection;
     if (fault.type === 'container-kill') {
       const pods = targets.flatMap((target) => (target.kind === 'Pod' ? target.pod : []));
       await Promise.all(pods.map((pod) => this.#killContainer(pod, fault.container, injection)));
@@ -152,16 +152,17 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
       return () => {};
     }
     if (fault.type === 'clock-skew' && !['Node', 'Host'].includes(fault.target.kind))
-      warn('does not change the clock of containers, only that of the agent');
+      gap('does not change the clock of containers, only that of the agent. To test that, select the Node');
     if (['node-kill', 'disk-full', 'disk-stall'].includes(fault.type)) {
       const nodes = targets.map(({ name }) => name);
-      for (const warning of sparedVolumeWarnings(nodes, this.objects)) warn(warning);
+      for (const warning of sparedVolumeWarnings(nodes, this.objects)) gap(warning);
     }
     const idleWarning = idleNodeWarning(fault, injection, this.objects);
     const named = faultsOfStep(fault, injection, this.#plan, this.objects);
-    const report = ({ hits, warnings }: LeaseEffect): void => {
+    const report = ({ hits, gaps, warnings }: LeaseEffect): void => {
       for (const [index, count] of hits.entries()) if (count > 0) hit(named[index]!.name, count);
-      for (const warning of warnings) warn(warning);
+      for (const text of gaps) gap(text);
+      for (const text of warnings) warn(text);
     };
     const gateways = this.#gateways();
     const heal = await this.#leases.acquire(
@@ -177,7 +178,7 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
     if (!idleWarning) return heal;
     return () => {
       // A pod may have come to the node during the fault.
-      if (idleNodeWarning(fault, injection, this.objects)) warn(idleWarning);
+      if (idleNodeWarning(fault, injection, this.objects)) gap(idleWarning);
       return heal();
     };
   }

@@ -32,6 +32,14 @@ test.each([
   ['lab up --members 8', 'error: invalid argument "8" for "--members" flag: must be in range [1-7]'],
   ['lab up --members 3 --hosts 2', 'error: --members cannot be combined with --hosts'],
   ['lab up --members 3 --nodes 2', 'error: --nodes includes the members, so it must be at least 3'],
+  [
+    'lab up --members 3 --profile kubernetes',
+    'error: --members cannot be combined with --profile kubernetes',
+  ],
+  [
+    'lab up --profile k8s',
+    'error: invalid argument "k8s" for "--profile" flag: must be troupe or kubernetes',
+  ],
   ['lab up n1', 'error: unexpected arguments: n1'],
   ['lab status -o xml', 'error: unable to match a printer suitable for the output format "xml"'],
   ['lab status', 'error: there is no lab "lab" in '],

@@ -37,7 +37,7 @@ function follow(step: object, changes: string): string[] {
   const log: string[] = [];
   const injection = {
     ...sidesOf(fault, chosen, world, seededRandom(1))[0]!,
-    warn: (text: string) => log.push(text),
+    gap: (text: string) => log.push(text),
   };
   const stop = followLaterPods(fault, injection, objects, ({ side, name }) => log.push(`${side} ${name}`));
   for (const change of changes.split(' ')) {
@@ -59,12 +59,14 @@ test.each([
   [
     { target: DB, peers: WEB },
     '+db3 -db1',
-    ['lost one of its targets in Deployment db, and does not have the replacement among them'],
+    [
+      'lost one of its targets in Deployment db, and does not have the replacement among them. Select all its pods',
+    ],
   ],
   [
     { target: DB, count: 'all', peers: DB },
     '+db3',
-    ['does not have the new pod db3 among its targets', 'peers db3'],
+    ['does not have the new pod db3 among its targets. To include it, set count to all', 'peers db3'],
   ],
   [{ type: 'network-loss', target: DB, count: 'all' }, '+db3 +web2', ['targets db3']],
 ])('%j after %s: %j', (step, changes, expected) => {

@@ -97,7 +97,10 @@ test('the excerpt has the lines of a quiet log beside a busy one, and no file ha
   const steps = [{ isFault: true, spans: [{ startMs: 10_000 }] }];
   const result = { steps, violation: { sinceMs: 20_000, atMs: 20_000, related: [] } };
   const redact = (text: string) => text.replace('hunter22', '<redacted>');
-  const shown = await presentLogs(logs, result as never, { zeroMs: 1_000, redact, directory });
+  const progress: number[] = [];
+  const onWritten = (lines: number) => progress.push(lines);
+  const shown = await presentLogs(logs, result as never, { zeroMs: 1_000, redact, directory, onWritten });
+  expect(progress).toEqual([2, 5_002, 10_002, 15_002, 20_002, 25_002, 30_002]);
   const files = shown.logs!.map(({ file }) => readFileSync(join(directory, file!), 'utf8'));
   rmSync(directory, { recursive: true });
   expect(files[0]).toBe('   -1.000s started\n   14.000s elected <redacted>\n');
