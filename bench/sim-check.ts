@@ -42,7 +42,7 @@ export async function simCheck(): Promise<Figure[]> {
   const text = JSON.stringify({ apiVersion: 'v1', kind: 'List', items });
   const start = process.cpuUsage();
   const input = await loadInput({ paths: ['app.json'], sources: async (name) => [{ name, text }] });
-  const { runs, warnings } = await checkApplication({
+  const { runs, gaps } = await checkApplication({
     input,
     config: readConfig(input),
     seed: 1,
@@ -53,7 +53,7 @@ export async function simCheck(): Promise<Figure[]> {
       return results;
     },
   });
-  if (warnings.length > 0) throw new Error(warnings.join('\n'));
+  if (gaps.length > 0) throw new Error(gaps.map(({ message }) => message).join('\n'));
   const { user, system } = process.cpuUsage(start);
   return [
     { name: 'sim-check', value: (user + system) / 1e6, unit: 'CPU-s' },

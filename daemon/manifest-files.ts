@@ -6,7 +6,7 @@ import { MAX_MANIFEST_BYTES } from '../schemas/manifest.ts';
 import { decodeText } from '../schemas/yaml/encoding.ts';
 import { UsageError } from './usage-error.ts';
 
-const MANIFEST = /\.(ya?ml|json)$/;
+export const MANIFEST_NAME = /\.(ya?ml|json)$/;
 
 interface ManifestFile {
   readonly name: string;
@@ -44,7 +44,7 @@ async function listManifestFiles(directory: string, recursive: boolean): Promise
     const path = join(directory, entry.name);
     if (entry.isDirectory()) {
       if (recursive) files.push(...(await listManifestFiles(path, true)));
-    } else if (MANIFEST.test(entry.name)) files.push(path);
+    } else if (MANIFEST_NAME.test(entry.name)) files.push(path);
   }
   return files;
 }

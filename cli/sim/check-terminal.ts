@@ -1,12 +1,15 @@
 // Formats a check for a terminal: the findings that were measured, each kind once, and one line for the advice.
-import type { CheckReport, Finding } from '../../lab/check/findings.ts';
+import type { Finding } from '../../lab/check/findings.ts';
 import { byWorkload } from '../../lab/check/summary.ts';
-import { checkVerdict, findingLines, newMark } from '../../lab/reports/check-text.ts';
-import { oneLine } from '../print/table.ts';
+import type { JudgedCheck } from '../../lab/reports/check-outcome.ts';
+import { findingLines, findingTitle } from '../../lab/reports/check-text.ts';
+import type { Outcome } from '../../lab/reports/test-error.ts';
+import { closingParagraphs } from '../../lab/reports/text.ts';
+import { paragraphsText } from './deliver.ts';
 
 /** With `showsAll`, every finding is printed in full. */
-export function terminalReport(report: CheckReport, showsAll = false): string {
-  const { findings, accepted, assumptions, warnings, passed } = report;
+export function terminalReport({ report, result }: Outcome<JudgedCheck>, showsAll = false): string {
+  const { findings, assumptions } = result;
   const measured = findings.filter(({ advisory }) => showsAll || !advisory);
   const repeatsOf = (finding: Finding): Finding[] =>
     showsAll ? [finding] : measured.filter((one) => kindOf(one) === kindOf(finding));
@@ -15,7 +18,7 @@ export function terminalReport(report: CheckReport, showsAll = false): string {
       ([workload, group]) =>
         group.map((finding, index) => [
           ...(index === 0 ? [workload] : []),
-          `  ${finding.severity.toUpperCase()} ${finding.id}  ${finding.file}:${finding.line}${newMark(finding)}`,
+          `  ${findingTitle(finding)}`,
           ...[...findingLines(finding), ...repeatsOf(finding).slice(1).map(repeatLine)].map(
             (line) => `    ${line}`,
           ),
@@ -23,16 +26,11 @@ export function terminalReport(report: CheckReport, showsAll = false): string {
     ),
     [
       ...adviceLine(findings.filter((finding) => !measured.includes(finding))),
-      ...accepted.map(({ id, workload, acceptedBy }) => `Accepted: ${id} of ${workload} (${acceptedBy})`),
       ...assumptions.map((assumption) => `Assumed: ${assumption}`),
-      ...warnings.map((warning) => `Warning: ${warning}`),
     ],
-    [`${passed ? 'PASS' : 'FAIL'}: ${checkVerdict(report)}`],
+    ...closingParagraphs(report),
   ];
-  return paragraphs
-    .filter((lines) => lines.length > 0)
-    .map((lines) => `${lines.map(oneLine).join('\n')}\n`)
-    .join('\n');
+  return paragraphsText(paragraphs);
 }
 
 /** Findings repeat each other if they need the same change. */

@@ -1,33 +1,37 @@
 // `troupe sim check`: finds the outages that a set of manifests will have, and prints and writes the reports.
-import { writeFile } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import { shellWord } from '../../daemon/printed-command.ts';
 import { type CheckOptions, checkApplication, EXPERIMENT_NAMES } from '../../lab/check/check.ts';
-import { readConfig } from '../../lab/check/config.ts';
-import type { CheckReport } from '../../lab/check/findings.ts';
+import { ACCEPT_ANNOTATION, readConfig } from '../../lab/check/config.ts';
+import { CAUSES, type CheckReport } from '../../lab/check/findings.ts';
 import { type CheckInput, loadInput } from '../../lab/check/input.ts';
 import type { ReplayFile } from '../../lab/engine/result.ts';
-import { checkHtml } from '../../lab/reports/check-html.tsx';
-import { checkJunit } from '../../lab/reports/check-junit.ts';
+import { checkOutcome } from '../../lab/reports/check-outcome.ts';
 import { checkSarif } from '../../lab/reports/check-sarif.ts';
 import { type Manifest, parseManifests } from '../../schemas/manifest.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { documentText } from '../print/output.ts';
 import type { Session } from '../session.ts';
 import { Progress } from '../up/progress.ts';
 import { terminalReport } from './check-terminal.ts';
+import {
+  declareVerdictFlags,
+  deliver,
+  EXIT_CODES_HELP,
+  prepareDelivery,
+  type ReportFlags,
+} from './deliver.ts';
 import { checkFixable, fixFiles } from './fix.ts';
 import { declareChartFlags, firstSeed, integerFlag, MAX_WORKERS, type RunFlags } from './flags.ts';
 import { localError } from './inputs.ts';
-import { prepareOutput } from './output.ts';
 import { Revisions } from './revisions.ts';
 import { WorkerPool } from './worker-pool.ts';
 
-export interface CheckFlags extends RunFlags {
+export interface CheckFlags extends RunFlags, ReportFlags {
   readonly config?: string;
   readonly only?: string[];
   readonly from?: string[];
@@ -43,17 +47,12 @@ export interface CheckFlags extends RunFlags {
 /** A worker takes seconds to warm up, which is worth it for about this many experiments. */
 const EXPERIMENTS_PER_WORKER = 25;
 
-type Format = (report: CheckReport, version: string) => string;
-
-const FORMATS: Readonly<Record<string, { readonly file: string; readonly render: Format }>> = {
-  json: { file: 'report.json', render: (report) => documentText(report, 'json') },
-  junit: { file: 'junit.xml', render: checkJunit },
-  sarif: { file: 'report.sarif', render: checkSarif },
-  html: { file: 'report.html', render: checkHtml },
-};
+const SARIF_FILE = 'report.sarif';
 
 const HELP = `
-Exit codes: 0 if no error-level finding fails the check, 1 if one does, 2 for invalid input or another error.
+Only errors count as found. --accept takes what was not tested; accept a finding by its annotation or in the Check.
+
+${EXIT_CODES_HELP}
 
 Examples:
   troupe sim check app/
@@ -107,9 +106,10 @@ export function declareCheck(sim: Command): void {
       '--report <directory>',
       'write HTML, JSON, JUnit and SARIF reports and replay files to this directory',
     )
-    .option('-o, --output <format>', 'output format: json, junit, sarif or html')
+    .option('-o, --output <format>', 'output format: json, junit, html or sarif')
     .addHelpText('after', HELP);
   declareChartFlags(command);
+  declareVerdictFlags(command);
 }
 
 /** Resolves to the exit code. */
@@ -123,7 +123,13 @@ export async function check(session: Session, args: readonly string[], flags: Ch
         `invalid argument "${name}" for "--only" flag: must be one of ${EXPERIMENT_NAMES.join(', ')}`,
       );
   }
-  await prepareOutput(flags, Object.keys(FORMATS));
+  const cause = flags.accept?.find((name) => Object.hasOwn(CAUSES, name));
+  if (cause)
+    throw new UsageError(
+      `invalid argument "${cause}" for "--accept" flag: annotate the object with "${ACCEPT_ANNOTATION}: ${cause}"`,
+    );
+  await prepareDelivery(flags, ['sarif']);
+  if (flags.report !== undefined) await rm(join(flags.report, SARIF_FILE), { force: true });
   const replays = new Map<string, ReplayFile>();
   const replayOf: CheckOptions['replayOf'] = ({ id, seed, experiment, advisory }, file) => {
     if (flags.report === undefined)
@@ -135,21 +141,19 @@ export async function check(session: Session, args: readonly string[], flags: Ch
   const { input, report } = await runCheck(session, paths, flags, replayOf).catch((error: unknown) => {
     throw localError(error);
   });
-  const format = FORMATS[flags.output ?? ''];
-  session.io.stdout.write(
-    format ? format.render(report, session.version) : terminalReport(report, flags.all),
-  );
+  const outcome = checkOutcome(report, flags);
+  const sarif = checkSarif(outcome.result, session.version);
+  if (flags.report !== undefined) {
+    await writeFile(join(flags.report, SARIF_FILE), sarif);
+    for (const [path, file] of replays) await writeFile(path, `${JSON.stringify(file, null, 2)}\n`);
+  }
+  const text = flags.output === 'sarif' ? sarif : terminalReport(outcome, flags.all);
+  const exitCode = await deliver(session, outcome, flags, text);
   if (flags.fix) {
     const shown = report.findings.filter(({ advisory }) => flags.all || !advisory);
     for (const line of await fixFiles(shown, input)) session.warn(line);
   }
-  if (flags.report !== undefined) {
-    for (const { file, render } of Object.values(FORMATS))
-      await writeFile(join(flags.report, file), render(report, session.version));
-    for (const [path, file] of replays) await writeFile(path, `${JSON.stringify(file, null, 2)}\n`);
-    session.warn(`Report: ${join(flags.report, FORMATS.html!.file)}`);
-  }
-  return report.passed ? 0 : 1;
+  return exitCode;
 }
 
 async function runCheck(

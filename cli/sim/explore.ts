@@ -1,16 +1,21 @@
 // `troupe sim explore`: searches the actors of a user's module for a failure.
-import { join } from 'node:path';
 import type { Command } from 'commander';
-import type { ExploreFault } from '../../lab/index.ts';
-import { UsageError } from '../errors.ts';
-import { documentText } from '../print/output.ts';
+import type { Exploration, ExploreFault } from '../../lab/index.ts';
+import type { Outcome } from '../../lab/reports/test-error.ts';
 import type { Session } from '../session.ts';
+import {
+  declareVerdictFlags,
+  deliver,
+  EXIT_CODES_HELP,
+  prepareDelivery,
+  type ReportFlags,
+} from './deliver.ts';
 import { loadExplored } from './explored-module.ts';
-import { ERROR_EXIT_CODE, firstSeed, integerFlag, type RunFlags } from './flags.ts';
+import { firstSeed, integerFlag, type RunFlags } from './flags.ts';
 import { localError } from './inputs.ts';
 import { requireOwn } from './user-modules.ts';
 
-export interface ExploreFlags extends RunFlags {
+export interface ExploreFlags extends RunFlags, ReportFlags {
   readonly runs?: string;
   readonly depth?: string;
   readonly maxFailures?: string;
@@ -26,14 +31,14 @@ The module's default export is the first argument of explore(). Without one, its
 or else its exported xstate machines. Events without a schema get their fields from TypeScript types.
 Their invocations, effects and handlers really run, so give them fakes.
 
-Exit codes: 0 if it passes, 1 for a failure, 2 for invalid input or if something could not be tested.
+${EXIT_CODES_HELP}
 
 Examples:
   troupe sim explore shop.ts
   troupe sim explore shop.ts --runs 5000 --seed 7`;
 
 export function declareExplore(sim: Command): void {
-  sim
+  const command = sim
     .command('explore')
     .description('Search your actors for a failure, with generated events, crashes and deploys')
     .argument('<module>', 'TypeScript or JavaScript module')
@@ -47,16 +52,16 @@ export function declareExplore(sim: Command): void {
       '--samples <file>',
       'JSON file to read samples from, and to add missing ones to (default: NAME.explore.json)',
     )
-    .option('--report <directory>', 'write report.html and report.json')
-    .option('-o, --output <format>', 'output format: json')
+    .option('--report <directory>', 'write HTML, JSON and JUnit reports to this directory')
+    .option('-o, --output <format>', 'output format: json, junit or html')
     .addHelpText('after', HELP);
+  declareVerdictFlags(command);
 }
 
 /** Resolves to the exit code. */
 export async function runExplore(session: Session, path: string, flags: ExploreFlags): Promise<number> {
   const { io, clock } = session;
-  if (flags.output !== undefined && flags.output !== 'json')
-    throw new UsageError(`invalid argument "${flags.output}" for "--output" flag: must be json`);
+  await prepareDelivery(flags);
   const options = {
     runs: integerFlag('runs', flags.runs, 1, 100_000_000),
     depth: integerFlag('depth', flags.depth, 1, 1_000),
@@ -65,7 +70,8 @@ export async function runExplore(session: Session, path: string, flags: ExploreF
     faults: flags.faults === 'none' ? [] : (flags.faults?.split(',') as ExploreFault[] | undefined),
     replay: flags.replay,
     samples: flags.samples ?? `${path.replace(/\.[cm]?[jt]sx?$/, '')}.explore.json`,
-    report: flags.report,
+    accept: flags.accept,
+    strict: flags.strict,
     signal: io.signal,
   };
   const { explore, ExploreError } = requireOwn('troupe/lab') as typeof import('../../lab/index.ts');
@@ -73,14 +79,15 @@ export async function runExplore(session: Session, path: string, flags: ExploreF
   const { app, machines } = await withoutOutput(() => loadExplored(path))
     .catch((error) => Promise.reject(localError(error)))
     .finally(() => slow.cancel());
-  const search = () => explore(app, { ...options, module: { file: path, machines } });
-  const report = await (machines ? withoutOutput(search) : search()).catch((error) => {
-    if (error instanceof ExploreError) return error.report;
-    throw localError(error);
+  let outcome!: Outcome<Exploration>;
+  const onOutcome = (given: Outcome<Exploration>): void => {
+    outcome = given;
+  };
+  const search = () => explore(app, { ...options, module: { file: path, machines, onOutcome } });
+  await (machines ? withoutOutput(search) : search()).catch((error) => {
+    if (!(outcome && error instanceof ExploreError)) throw localError(error);
   });
-  io.stdout.write(flags.output ? documentText(report, 'json') : `${report.summary}\n`);
-  if (flags.report) session.warn(`Report: ${join(flags.report, 'report.html')}`);
-  return report.passed ? 0 : report.failure?.check === 'untested' ? ERROR_EXIT_CODE : 1;
+  return deliver(session, outcome, flags, `${outcome.result.summary}\n`);
 }
 
 /** Discards what the user's program prints, which hundreds of runs would repeat. */

@@ -1,6 +1,7 @@
 // Makes the application for `explore` of a user's module: its default export, or else its kinds, or else its machines.
 import type { AnyStateMachine } from 'xstate';
 import { nodesOf } from '../../actors/machines/index.ts';
+import { INVARIANTS } from '../../lab/explore/invariants.ts';
 import type { AppSource, ExploreTools } from '../../lab/explore/options.ts';
 import { isPlainObject } from '../../schemas/json.ts';
 import { UsageError } from '../errors.ts';
@@ -21,12 +22,28 @@ const isMachine = (value: unknown): value is AnyStateMachine =>
 export async function loadExplored(path: string): Promise<ExploredModule> {
   const load = freshModule(path);
   const first = await load();
+  checkInvariantsAreUsed(first, path);
   if (!appOf(first)) return machinesOf(first, path);
   const app = async (tools: ExploreTools) => {
     const source = appOf(await load())!;
     return typeof source === 'function' ? source(tools) : source;
   };
   return { app };
+}
+
+/** Without this, a test whose application is not the default export would pass with only the built-in checks. */
+function checkInvariantsAreUsed(module: Exports, path: string): void {
+  const hasInvariant = (value: unknown): boolean =>
+    isPlainObject(value) && INVARIANTS.some((name) => typeof value[name] === 'function');
+  const given = module.default as AppSource | undefined;
+  if (typeof given === 'function' || given?.kinds) return;
+  const name = Object.keys(module).find(
+    (one) => hasInvariant(module[one]) || hasInvariant({ [one]: module[one] }),
+  );
+  if (name)
+    throw new UsageError(
+      `the invariant in the export "${name}" of ${path} would not be checked: export default { kinds, always, … }`,
+    );
 }
 
 function appOf(module: Exports): AppSource | undefined {

@@ -4,12 +4,14 @@ import { existsSync, statSync } from 'node:fs';
 import { cp, mkdtemp, realpath, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
+import { skippedDirectory } from '../../lab/check/gaps.ts';
 import type { InputOptions, Source } from '../../lab/check/input.ts';
 import { runTool } from '../../lab/registry/tool.ts';
 import { UsageError } from '../errors.ts';
 import type { Io } from '../io.ts';
 import type { ChartFlags } from './flags.ts';
 import { isChart, renderingSources } from './render.ts';
+import { skippedSubdirectories } from './subdirectories.ts';
 
 const TIMEOUT_MS = 120_000;
 const SHALLOW_HINT =
@@ -17,10 +19,11 @@ const SHALLOW_HINT =
   'or origin/BRANCH with "git fetch origin +BRANCH:refs/remotes/origin/BRANCH".';
 
 type RevisionIo = Pick<Io, 'env' | 'sources'>;
-type Side = Pick<InputOptions, 'paths' | 'sources'>;
+type Side = Pick<InputOptions, 'paths' | 'sources' | 'skipped'>;
 
 interface SideFlags extends ChartFlags {
   readonly namespace?: string;
+  readonly recursive?: boolean;
   readonly from?: string[];
   readonly fromValues?: string[];
   readonly fromSet?: string[];
@@ -51,17 +54,22 @@ export class Revisions implements AsyncDisposable {
     const [next, old] = [placesOf(words, from), placesOf(from, words)];
     const hasChart = async (places: readonly Place[]): Promise<boolean> =>
       (await Promise.all(places.map((place) => this.#locate(place)))).some(isChart);
-    const { namespace, release } = flags;
+    const { namespace, release, recursive } = flags;
     const own = (fromValues ?? fromSet) && { values: fromValues ?? flags.values, set: fromSet ?? flags.set };
     const [isOldChart, isNewChart] = [await hasChart(old), await hasChart(next)];
     if (own && !isOldChart)
       throw new UsageError('--from-values and --from-set need a Helm chart to upgrade from');
     const previous = await this.#side(
       old,
-      isOldChart ? { namespace, release, ...(own ?? flags) } : { namespace },
+      isOldChart ? { namespace, release, recursive, ...(own ?? flags) } : { namespace, recursive },
     );
-    const chartFlags = isNewChart || !isOldChart ? flags : { namespace };
-    return { ...(await this.#side(next, { ...chartFlags, upgrade: 'same' })), previous };
+    const chartFlags = isNewChart || !isOldChart ? flags : { namespace, recursive };
+    const side = await this.#side(next, { ...chartFlags, upgrade: 'same' });
+    return {
+      ...side,
+      previous,
+      skipped: [...new Set([side, previous].flatMap(({ skipped = [] }) => skipped))],
+    };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -69,7 +77,10 @@ export class Revisions implements AsyncDisposable {
   }
 
   /** Values files are those of the revision, if it has them. */
-  async #side(places: readonly Place[], options: Parameters<typeof renderingSources>[2]): Promise<Side> {
+  async #side(
+    places: readonly Place[],
+    options: Parameters<typeof renderingSources>[2] & Pick<SideFlags, 'recursive'>,
+  ): Promise<Side> {
     const paths: string[] = [];
     for (const place of places) paths.push(await this.#locate(place));
     const { revision } = places.find((place) => place.revision) ?? {};
@@ -77,13 +88,21 @@ export class Revisions implements AsyncDisposable {
     for (const path of options.values ?? [])
       values.push(await this.#locate({ path, revision }).catch(() => path));
     const read = renderingSources(this.#io, paths, { ...options, values: options.values && values });
+    const skipped: string[][] = [];
+    for (const [at, path] of paths.entries()) {
+      const names = options.recursive ? [] : await skippedSubdirectories(path, paths);
+      skipped.push(names.map((name) => join(places[at]!.path, name)));
+    }
     const sources: Side['sources'] = async (path, recursive) => {
       const place = places[paths.indexOf(path)]!;
       const rename = (text: string): string => text.replaceAll(path, `${place.revision}:${place.path}`);
-      if (!place.revision) return read(path, recursive);
-      const all = await read(path, recursive).catch((error: Error) =>
-        Promise.reject(new UsageError(rename(error.message))),
-      );
+      const [unread] = skipped[paths.indexOf(path)]!;
+      const all = await read(path, recursive).catch((error: Error) => {
+        if (!place.revision && !unread) throw error;
+        const hint = unread ? `\n${skippedDirectory(unread).message}` : '';
+        throw new UsageError((place.revision ? rename(error.message) : error.message) + hint);
+      });
+      if (!place.revision) return all;
       const named = (file: string): string => `${place.revision}:${join(place.path, relative(path, file))}`;
       return all.map(
         ({ locate, ...source }): Source => ({
@@ -98,7 +117,7 @@ export class Revisions implements AsyncDisposable {
         }),
       );
     };
-    return { paths, sources };
+    return { paths, sources, skipped: skipped.flat() };
   }
 
   async #locate({ path, revision }: Place): Promise<string> {

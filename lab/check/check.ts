@@ -6,6 +6,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { isInstalled } from '../engine/hooks.ts';
 import { labelOf } from '../engine/objects.ts';
 import type { ReplayFile, Seed } from '../engine/result.ts';
+import type { Problem } from '../reports/model.ts';
 import { parseScenario } from '../scenarios/parse.ts';
 import { type Application, applicationOf, type Workload } from './application.ts';
 import { type Checked, withConfirmedPatches, withNewMarked } from './comparison.ts';
@@ -30,11 +31,11 @@ import {
   type Edit,
   type Finding,
   isAdvisory,
-  isFailure,
   keyOf,
   type Observation,
   type Patch,
 } from './findings.ts';
+import { inputGaps, notApplicable, notRun, notStarted } from './gaps.ts';
 import { type CheckInput, withNamespaces } from './input.ts';
 import { installPrevious } from './installed.ts';
 import { withoutDevices } from './nodes.ts';
@@ -153,14 +154,13 @@ export async function checkApplication(options: CheckOptions): Promise<CheckRepo
     report = await withNewMarked({ ...first, report }, async (only) =>
       repeat('previous release', { input: previous(), only }),
     );
-  const passed = !report.findings.some((finding) => isFailure(finding, failOn));
-  return { ...report, passed, runs, ...(failOn && { failOn }) };
+  return { ...report, runs, ...(failOn && { failOn }) };
 }
 
 class Check {
   readonly #options: CheckOptions;
   readonly #triesPatchOf: (observation: Observation) => boolean;
-  readonly #warnings: string[] = [];
+  readonly #gaps: Problem[] = [];
   #runs = 0;
 
   constructor(options: CheckOptions, triesPatchOf: (observation: Observation) => boolean) {
@@ -169,13 +169,14 @@ class Check {
   }
 
   async run(): Promise<Checked> {
-    const { input, map, onProgress } = this.#options;
+    const { input, config, only = [], map, onProgress } = this.#options;
     onProgress?.('installing');
     const [first] = await map([input], (_, runSeed) => this.#prepare(runSeed));
     const { given, devices, upgrades } = first!;
     const [installed] = await map([given], (app, runSeed) => this.#install(app, runSeed));
     const { app } = installed!;
-    const tasks = this.#tasksFor(app).filter(({ name }) => upgrades || name !== upgrade.name);
+    const applicable = this.#tasksFor(app);
+    const tasks = applicable.filter(({ name }) => upgrades || name !== upgrade.name);
     let done = 0;
     const outcomes = await map(tasks, async (task, runSeed) => {
       onProgress?.(`${done}/${tasks.length} experiments: ${titleOf(task)}`);
@@ -183,9 +184,11 @@ class Check {
       done += 1;
       return outcome;
     });
-    const ran = tasks.filter((_, index) => typeof outcomes[index] !== 'string');
+    const ran = tasks.filter((_, index) => Array.isArray(outcomes[index]));
+    const isIdle = (name: string): boolean =>
+      name !== INSTALL && !applicable.some((one) => one.name === name);
     const report = summarize(this.#options, {
-      results: [...installed!.results, ...outcomes.flatMap((one) => (typeof one === 'string' ? [] : one))],
+      results: [...installed!.results, ...outcomes.flatMap((one) => (Array.isArray(one) ? one : []))],
       experiments: [
         ...given.workloads.map(({ label }) => ({ name: INSTALL, workload: label })),
         ...ran.flatMap(({ name, workload }) =>
@@ -195,7 +198,13 @@ class Check {
       assumptions: [
         ...new Set(devices.map(({ object }) => `The nodes have the devices that ${object} requests`)),
       ],
-      warnings: [...this.#warnings, ...outcomes.filter((one) => typeof one === 'string')],
+      gaps: [
+        ...inputGaps(given.workloads, config.images),
+        ...this.#gaps,
+        ...outcomes.flatMap((one) => (Array.isArray(one) ? [] : one)),
+        // With no workload left, the gaps above already say why.
+        ...(app.workloads[0] ? [...new Set(only)].filter(isIdle).map(notApplicable) : []),
+      ],
       runs: this.#runs,
     });
     const startsFromInput = ({ name }: Task): boolean => !input.previous || name !== upgrade.name;
@@ -218,7 +227,7 @@ class Check {
     return [...RELEASE_EXPERIMENTS.filter((one) => isSelected(one) && one.appliesTo(probe)), ...ofWorkloads];
   }
 
-  /** A previous release that is invalid does not fail the check, since the new one may be its correction. */
+  /** A previous release that is invalid does not end the check, since the new one may be its correction. */
   async #prepare(runSeed: RunSeed) {
     const { objects, sources, previousSources, release } = this.#options.input;
     await this.#validate(objects, sources, runSeed);
@@ -228,7 +237,10 @@ class Check {
       const all = withNamespaces(uniqueOf([...old, ...stubsFor(old).map(({ object }) => object)]));
       await this.#validate(all, previousSources, runSeed).catch((error: unknown) => {
         if (!(error instanceof TroupeError)) throw error;
-        this.#warnings.push(`upgrade did not run, because the previous release is invalid: ${error.message}`);
+        if (this.#options.only?.includes(upgrade.name) ?? true)
+          this.#gaps.push(
+            notRun(upgrade.name, undefined, `the previous release is invalid: ${error.message}`),
+          );
         upgrades = false;
       });
     }
@@ -303,7 +315,7 @@ class Check {
   #removal({ workloads }: Application, { object, workload: label = object }: Observation): Edit[] {
     const workload = workloads.find((one) => one.label === label);
     if (!workload) return [];
-    this.#warnings.push(`${label} does not start, so no other experiment ran on it`);
+    if (this.#options.only?.some((name) => name !== INSTALL) ?? true) this.#gaps.push(notStarted(label));
     const others = workloads.filter((one) => one !== workload).flatMap(({ services }) => services);
     const services = workload.services.filter((service) => !others.includes(service));
     // Its Services stay as external ones, since other workloads may depend on them.
@@ -315,8 +327,8 @@ class Check {
     ];
   }
 
-  /** Resolves to a warning if the experiment could not start. */
-  async #perform(task: Task, app: Application, runSeed: RunSeed): Promise<Result[] | string> {
+  /** Resolves to a gap if the experiment could not start. */
+  async #perform(task: Task, app: Application, runSeed: RunSeed): Promise<Result[] | Problem> {
     const { name, workload, isPlanned } = task;
     const attempt = async (edits: readonly Edit[]): Promise<Attempt> => {
       const trials = this.#trials(edits.length > 0 ? edited(app, edits) : app, name, runSeed);
@@ -324,9 +336,9 @@ class Check {
     };
     const first = await attempt([]).catch((error: unknown) => {
       if (!(error instanceof SetupFailedError)) throw error;
-      return `${name} did not run${workload ? ` on ${workload.label}` : ''}: ${error.message}`;
+      return notRun(name, workload?.label, error.message);
     });
-    if (typeof first === 'string') return first;
+    if (!('observations' in first)) return first;
     const results: Result[] = [];
     for (const one of first.observations) {
       const subject = workload ?? app.workloads.find(({ label }) => label === (one.workload ?? one.object));

@@ -12,7 +12,7 @@ import type { ScenarioSpec } from '../scenarios/spec.ts';
 import { CAUSES, type Finding } from './findings.ts';
 import { type CheckInput, LAB_API_VERSION } from './input.ts';
 
-const ACCEPT_ANNOTATION = 'lab.troupe.dev/accept';
+export const ACCEPT_ANNOTATION = 'lab.troupe.dev/accept';
 
 export interface Acceptance {
   readonly id: string;

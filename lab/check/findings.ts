@@ -1,5 +1,6 @@
 // The result of `troupe sim check`, as plain JSON.
 import type { ReplayFile, Seed } from '../engine/result.ts';
+import type { Problem } from '../reports/model.ts';
 
 /** The kinds of cause, by the `id` of their findings. */
 export const CAUSES = {
@@ -126,9 +127,8 @@ export interface Finding
   readonly acceptedBy?: string;
 }
 
+/** What a check found, without a verdict. */
 export interface CheckReport {
-  /** False if `findings` has an error that counts. */
-  readonly passed: boolean;
   /** Which errors count. Default: all. */
   readonly failOn?: 'all' | 'new';
   /** Grouped by workload, the most severe first. */
@@ -136,6 +136,7 @@ export interface CheckReport {
   readonly accepted: readonly Finding[];
   /** Each experiment that ran, for each workload. */
   readonly experiments: readonly { readonly name: string; readonly workload: string }[];
+  readonly gaps: readonly Problem[];
   readonly assumptions: readonly string[];
   readonly warnings: readonly string[];
   readonly seed: Seed;

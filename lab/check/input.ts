@@ -12,6 +12,7 @@ import { labelOf } from '../engine/objects.ts';
 import type { Release } from './application.ts';
 import { keysOf } from './created-stubs.ts';
 import type { Edit } from './findings.ts';
+import { skippedDirectory } from './gaps.ts';
 import { withEdits, withField, withFieldEdits } from './patch.ts';
 import { changedKeys, counterpart, inNextVersion, uniqueOf, valuesOf } from './release.ts';
 import { stubsFor } from './stubs.ts';
@@ -57,6 +58,8 @@ export interface InputOptions {
   /** Files, directories, or `-` for standard input. */
   readonly paths: readonly string[];
   readonly recursive?: boolean;
+  /** The subdirectories of the paths that have manifests and are not read. */
+  readonly skipped?: readonly string[];
   /** The namespace of objects that have none. */
   readonly namespace?: string;
   /** Reads one of the paths. */
@@ -78,6 +81,7 @@ export interface CheckInput {
   /** What was added to the manifests or changed in them, as sentences. */
   readonly assumptions: readonly string[];
   readonly warnings: readonly string[];
+  readonly skipped: readonly string[];
   /** The text of each source, by its name. */
   readonly texts: ReadonlyMap<string, string>;
   /** Reads the input again, with these texts in place of those of the same name. */
@@ -110,7 +114,10 @@ function inputOf(options: InputOptions, parsed: Parsed, old?: Parsed): CheckInpu
   const own = uniqueOf(manifests.map((one) => withNamespace(one, options.namespace)).filter(isInstalled)).map(
     asCreated,
   );
-  if (own.length === 0) throw new UsageError(`no objects to check in ${options.paths.join(', ')}`);
+  if (own.length === 0) {
+    const hint = options.skipped?.[0] ? `\n${skippedDirectory(options.skipped[0]).message}` : '';
+    throw new UsageError(`no objects to check in ${options.paths.join(', ')}${hint}`);
+  }
   const stubs = stubsFor(own);
   const marked = stubs.map(({ object, creator }) =>
     counterpart(own, object) ? object : asStub(object, creator),
@@ -147,6 +154,7 @@ function inputOf(options: InputOptions, parsed: Parsed, old?: Parsed): CheckInpu
     labDocuments,
     assumptions,
     warnings,
+    skipped: options.skipped ?? [],
     texts: new Map(files.map(({ name, text }) => [name, text])),
     withTexts(texts) {
       const changed = files.map((file) => ({ ...file, text: texts.get(file.name) ?? file.text }));

@@ -11,6 +11,7 @@ import {
   type Patch,
   SEVERITIES,
 } from './findings.ts';
+import { skippedDirectory } from './gaps.ts';
 
 export interface Result {
   readonly experiment: string;
@@ -18,7 +19,7 @@ export interface Result {
   readonly patch?: Patch;
 }
 
-type Collected = Pick<CheckReport, 'experiments' | 'assumptions' | 'warnings' | 'runs'> & {
+type Collected = Pick<CheckReport, 'experiments' | 'gaps' | 'assumptions' | 'runs'> & {
   readonly results: readonly Result[];
 };
 
@@ -41,10 +42,10 @@ export function summarize(options: CheckOptions, collected: Collected): CheckRep
     ? []
     : ['The cluster has three zones of nodes, with the labels that the pods select'];
   return {
-    passed: !findings.some(({ severity }) => severity === 'error'),
     findings: byWorkload(findings).flatMap(([, group]) => group),
     accepted: all.filter(({ acceptedBy }) => acceptedBy !== undefined),
     experiments,
+    gaps: [...input.skipped.map(skippedDirectory), ...collected.gaps],
     assumptions: [
       ...cluster,
       ...input.assumptions,
@@ -54,8 +55,6 @@ export function summarize(options: CheckOptions, collected: Collected): CheckRep
     warnings: [
       ...input.warnings,
       ...scenarios.map(({ file }) => `${file} is not used: run it with troupe sim run --scenario ${file}`),
-      ...(experiments.length === 0 ? ['The manifests contain no workload'] : []),
-      ...collected.warnings,
       ...unused.map(({ id, origin }) => `${id} is accepted but was not found (${origin})`),
     ],
     seed,

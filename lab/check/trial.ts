@@ -81,6 +81,15 @@ export interface ReleaseExperiment {
 /** The objects of a trial did not settle before its first step. */
 export class SetupFailedError extends Error {}
 
+export function behaviorFor(
+  images: readonly ImageBehavior[],
+  { namespace, podLabels }: Workload,
+  { image = '', name }: Container,
+): ImageBehavior | undefined {
+  const pod = { metadata: { namespace, labels: podLabels } } as Pod;
+  return behaviorOf(images, imageReference(image) ?? image, pod, name);
+}
+
 export class Trials {
   readonly app: Application;
   readonly config: CheckConfig;
@@ -102,9 +111,8 @@ export class Trials {
   }
 
   /** What the configuration says about a container. */
-  configured({ namespace, podLabels }: Workload, { image = '', name }: Container): Partial<ImageBehavior> {
-    const pod = { metadata: { namespace, labels: podLabels } } as Pod;
-    return behaviorOf(this.config.images, imageReference(image) ?? image, pod, name) ?? {};
+  configured(workload: Workload, container: Container): Partial<ImageBehavior> {
+    return behaviorFor(this.config.images, workload, container) ?? {};
   }
 
   async run(plan: Plan): Promise<Run> {

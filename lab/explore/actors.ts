@@ -4,6 +4,7 @@ import {
   type HandlersContext,
   isOutdated,
   type Microstep,
+  nodesOf,
   scheduledEvent,
   upgradeStep,
   withNewFields,
@@ -158,8 +159,24 @@ export class Actors {
       handlers ? withNewFields(stored as HandlersContext, handlers.initial) : stored,
     );
     const log = slotsOf(logOf(actor), actor.appended).map((slot) => actor.appended[slot - 1]);
-    this.#views.set(actor, { id: actor.id, value, context, log, matches: (state) => isActive(state, value) });
+    const matches = (state: string): boolean => {
+      this.#checkState(actor, state);
+      return isActive(state, value);
+    };
+    this.#views.set(actor, { id: actor.id, value, context, log, matches });
     return this.#views.get(actor)!;
+  }
+
+  /** A misspelled state would never match. Errors: `BAD_REQUEST` unless a release of the kind has the state. */
+  #checkState({ kind }: TrackedActor, state: string): void {
+    const paths = this.#definitions
+      .filter((one) => one.kind.kind === kind)
+      .flatMap(({ handlers, machine }) =>
+        handlers ? ['idle', 'running'] : nodesOf(machine.root).map(({ path }) => path.join('.')),
+      )
+      .filter(Boolean);
+    if (!paths.includes(state))
+      refuse('matches(state)', `${kind} has no state "${state}"; it has ${[...new Set(paths)].join(', ')}`);
   }
 
   /** The timers that are not due yet, the earliest first. */

@@ -2,6 +2,8 @@
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { lineOfError, lineOfFunction } from '../../messaging/system/source-lines.ts';
 import { checkArgument, refuse } from '../../schemas/options.ts';
+import { prepareReportDirectory, writeReport } from '../reports/files.ts';
+import { TestError } from '../reports/test-error.ts';
 import { activeNodes, chartOf } from './chart.ts';
 import { AppEvents } from './events.ts';
 import { Findings } from './findings.ts';
@@ -11,13 +13,13 @@ import {
   missingSamples,
   type Totals,
   untested,
+  usedKinds,
   withSampleAdvice,
 } from './gaps.ts';
 import { Generator } from './generator.ts';
 import { Knowledge } from './knowledge.ts';
 import { type AppSource, EXPLORE_OPTIONS, type ExploreOptions, FAULTS } from './options.ts';
-import { type Reported, type ReportParts, reportOf } from './report.ts';
-import { prepareDirectory, writeReport } from './report-files.ts';
+import { outcomeOf, type Reported, type ReportParts } from './report.ts';
 import type { Exploration, ExplorePath } from './result.ts';
 import { type Execute, Run } from './run.ts';
 import { ShortSequences } from './sequences.ts';
@@ -39,23 +41,15 @@ const MAX_FRUITLESS_RUNS = 200;
 const MIN_EXHAUSTIVE_RUNS = 20;
 
 /** What `explore` rejects with when it does not pass. Its message is the report's summary. */
-export class ExploreError extends Error {
+export class ExploreError extends TestError<Exploration> {
   override readonly name = 'ExploreError';
-  declare readonly report: Exploration;
-
-  /** @internal */
-  constructor(report: Exploration, cause: unknown) {
-    super(report.summary, cause === undefined ? {} : { cause });
-    // Test runners print the enumerable fields of an error, and the message already says it all.
-    Object.defineProperty(this, 'report', { value: report });
-  }
 }
 
 /**
  * Sends generated events to the actors of these kinds, under crashes, failures and deploys, in virtual time. It runs
  * their invocations, effects and handlers, so those need fakes. A function is called for each run, to create them anew.
  *
- * Errors: `ExploreError` for a failure, or if nothing was tested; `BAD_REQUEST` for an option; those of `serve`.
+ * Errors: `ExploreError` for a failure, or if something was not tested; `BAD_REQUEST` for an option; those of `serve`.
  *
  * @example
  * test('the shop survives faults', () => explore({ kinds: [Cart, Order] }), 60_000);
@@ -63,7 +57,7 @@ export class ExploreError extends Error {
 export async function explore(app: AppSource, options: ExploreOptions = {}): Promise<Exploration> {
   checkArgument(EXPLORE_OPTIONS, options, 'options');
   const sources = new ValueSources(options, lineOfError(new Error())?.replace(/:\d+$/, ''));
-  if (options.report) await prepareDirectory(options.report);
+  if (options.report) await prepareReportDirectory(options.report);
   await sources.open();
   let parts = await attempt(app, sources, options);
   // Types are read only for an exploration that cannot pass without them, so one that passes does not pay for them.
@@ -71,14 +65,25 @@ export async function explore(app: AppSource, options: ExploreOptions = {}): Pro
   const isTyped = ({ definition, name }: MissingSample) => sources.schemaOf(definition, name);
   if (missing.length > 0 && (await sources.readTypes()) && missing.some(isTyped))
     parts = await attempt(app, sources, options);
-  const report = reportOf(parts.exhaustive ? await withSampleAdvice(parts, options.samples) : parts);
-  if (options.report) await writeReport(options.report, report);
-  if (report.passed) return report;
-  throw new ExploreError(report, parts.reported[0]!.cause);
+  const outcome = outcomeOf(
+    parts.exhaustive ? await withSampleAdvice(parts, options.samples) : parts,
+    options,
+  );
+  const { result } = outcome;
+  if (options.report) await writeReport(options.report, outcome);
+  if (options.module) options.module.onOutcome(outcome);
+  if (!result.passed) {
+    const first = parts.reported.find(({ failure }) => failure === result.failure);
+    throw new ExploreError(result.summary, result, first?.cause);
+  }
+  // A test that only awaits the exploration never reads its result.
+  if (!options.module)
+    for (const warning of result.warnings) process.emitWarning(warning, { code: 'TROUPE_EXPLORE' });
+  return result;
 }
 
 function attempt(app: AppSource, sources: ValueSources, options: ExploreOptions): Promise<ReportParts> {
-  const knowledge = new Knowledge(sources);
+  const knowledge = new Knowledge(sources, options.accept);
   const execute: Execute = (own) => {
     options.signal?.throwIfAborted();
     return Run.execute({ source: app, knowledge, ...own });
@@ -95,6 +100,7 @@ async function replayed(execute: Execute, { replay }: ExploreOptions): Promise<R
     return replay ? refuse('options.replay', `it is a run of other kinds: ${kinds}`) : undefined;
   const run = await execute({ steps, target });
   const events = run.clients.accepted;
+  if (!replay) run.knowledge.warn('replay', 'TROUPE_REPLAY is set, so only that run was repeated.');
   const reported = untested(
     events + run.findings.size === 0 ? ['No actor accepted an event of the replay.'] : [],
   );
@@ -111,7 +117,7 @@ async function search(execute: Execute, options: ExploreOptions): Promise<Report
   const generator = new Generator(events, seededRandom(seed), faults, depth);
   const sequences = new ShortSequences(events, faults, depth, Math.floor(maxRuns / 2));
   const findings = new Findings(maxFailures);
-  const totals: Totals = { runs: 0, events: 0, rested: 0 };
+  const totals: Totals = { runs: 0, events: 0, rested: 0, usedKinds: new Set() };
   const plans =
     maxRuns >= MIN_EXHAUSTIVE_RUNS ? sequences.plans(await execute({ steps: [], isDry: true })) : undefined;
   let [heldRuns, fruitlessRuns, reached] = [0, 0, 0];
@@ -121,6 +127,7 @@ async function search(execute: Execute, options: ExploreOptions): Promise<Report
     run = await execute(short ?? generator.next());
     if (totals.runs === 0 && options.samples) events.checkSamples(run, options.samples);
     totals.runs += 1;
+    for (const kind of usedKinds(run)) totals.usedKinds.add(kind);
     totals.events += run.clients.accepted;
     if (run.isAtRest || run.findings.size > 0) totals.rested += 1;
     if (short && run.isAtRest && run.knowledge.reached.size > reached)
@@ -161,7 +168,7 @@ async function retold(
 ): Promise<Reported> {
   const run = await execute({ steps, target, tellsStory: true });
   const found = run.findings.has(target) ? run : failed;
-  const { check, message, cause, code } = found.findings.get(target)!;
+  const { check, name, message, cause, code } = found.findings.get(target)!;
   if (found !== run || (steps.length === 0 && check !== 'untested')) {
     const what = found === run ? 'The failure needs no step' : 'The failure did not repeat';
     run.knowledge.warn(
@@ -179,7 +186,15 @@ async function retold(
     run,
     cause,
     heading: `Shrunk from ${failed.steps.length} steps to ${steps.length}:`,
-    failure: { check, message, story: run.story, replay, ...(source && { source }), paths: pathsOf(run) },
+    failure: {
+      check,
+      ...(name && { name }),
+      message,
+      story: run.story,
+      replay,
+      ...(source && { source }),
+      paths: pathsOf(run),
+    },
   };
 }
 

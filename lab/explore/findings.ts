@@ -1,12 +1,12 @@
 // Tells findings apart, and keeps one run for each across an exploration.
 import { lineOfError } from '../../messaging/system/source-lines.ts';
+import { INVARIANTS } from './invariants.ts';
 import type { Finding } from './result.ts';
 import type { Execute, Run } from './run.ts';
 
 /** One bug can make an invariant return many different texts. */
 const MAX_PER_INVARIANT = 3;
 const MAX_WORDS = 20;
-const INVARIANTS = ['always', 'whenIdle', 'atRest'];
 
 /** Equal for two findings that differ only in the IDs of actors, numbers and quoted values. */
 export function identityOf({ check, subject, message, cause }: Finding, ids: readonly string[]): string {

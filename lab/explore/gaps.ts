@@ -1,9 +1,8 @@
-// What an exploration could not test. A gap either fails it as `untested`, or is a warning.
+// What an exploration could not test.
 import { messageOf } from '../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../actors/resources/index.ts';
 import { lineOfError } from '../../messaging/system/source-lines.ts';
 import type { Thrown } from './knowledge.ts';
-import { type ExploredApp, hasInvariant } from './options.ts';
 import type { Reported, ReportParts } from './report.ts';
 import { REAL_WAIT, type Run } from './run.ts';
 import { addPlaceholders } from './samples-file.ts';
@@ -17,15 +16,28 @@ export interface Totals {
   events: number;
   /** The runs that came to rest, or had a finding. */
   rested: number;
+  readonly usedKinds: Set<string>;
 }
 
-export function untested(reasons: readonly string[], cause?: unknown): Reported[] {
+/** The kinds that had an actor in this run, or answered a client. */
+export function usedKinds({ actors, clients }: Run): string[] {
+  const answered = clients.calls.filter(({ outcome }) => outcome === 'accepted');
+  return [...actors.live.values(), ...actors.deleted, ...answered].map(({ kind }) => kind);
+}
+
+export function untested(reasons: readonly string[], name?: string, cause?: unknown): Reported[] {
   if (reasons.length === 0) return [];
   const source = lineOfError(cause);
   return [
     {
       cause,
-      failure: { check: 'untested', message: reasons.join('\n'), story: [], ...(source && { source }) },
+      failure: {
+        check: 'untested',
+        ...(name && { name }),
+        message: reasons.join('\n'),
+        story: [],
+        ...(source && { source }),
+      },
     },
   ];
 }
@@ -36,23 +48,21 @@ export function gapsOf(run: Run, totals: Totals, hasFindings: boolean): Reported
   const { runs, rested, events } = totals;
   if (hasFindings) return untested(missingSamples(run).map(({ text }) => text));
   for (const [kind, fields] of knowledge.inputs) {
-    if (fields.length === 0 || knowledge.needsSample.has(kind)) continue;
-    if (events === 0) knowledge.noteReads(kind, fields);
-    else if (!knowledge.reached.has(kind))
-      knowledge.warn(`input ${kind}`, `No ${kind} was created, because it reads its input. Give it specs.`);
+    if (events === 0 && fields.length > 0 && !knowledge.needsSample.has(kind))
+      knowledge.noteReads(kind, fields);
   }
-  if (rested < runs)
-    knowledge.warn(
-      'rest',
-      `${runs - rested} of ${runs} runs ended before their timers and work had finished. They skip atRest. ` +
-        'Use fewer ids or a lower depth, give polls a timer, or check the rule in whenIdle.',
-    );
+  const restless =
+    `${runs - rested} of ${runs} runs ended before their timers and work had finished. They skip atRest. ` +
+    'Use fewer ids or a lower depth, give polls a timer, or check the rule in whenIdle.';
+  const mostlySkipsAtRest = app.atRest !== undefined && 2 * rested < runs;
+  if (rested < runs && !mostlySkipsAtRest) knowledge.warn('rest', restless);
   const broken = [...knowledge.errors].flatMap(([name, thrown]) => {
     if (!thrown) return [];
     const text = `${name} threw each time that it ran: ${messageOf(thrown.cause)}`;
-    if (!mayBeIntended(thrown, app))
+    if (!mayBeChance(thrown))
       return untested(
         [text, 'Its success was never tested. Let a fake fail only when sometimes() is true.'],
+        `always-throws:${name}`,
         thrown.cause,
       );
     if (thrown.sort === 'promise' || thrown.sort === 'effect') knowledge.warn(`error ${name}`, text);
@@ -64,13 +74,27 @@ export function gapsOf(run: Run, totals: Totals, hasFindings: boolean): Reported
   return [
     ...untested([...missingSamples(run).map(({ text }) => text), ...unchecked(run, totals)]),
     ...broken,
+    ...untested(mostlySkipsAtRest ? [restless] : [], 'unfinished-runs'),
+    ...(events > 0 ? unusedKinds(run, totals) : []),
   ];
 }
 
-// COMPAT(0.5.0): a test can check with an invariant what happens when a fake always refuses.
-function mayBeIntended({ cause, runs }: Thrown, app: ExploredApp): boolean {
+/** An empty list of events or IDs says that clients leave a kind alone, so it counts only if an invariant reads it. */
+function unusedKinds({ knowledge, app }: Run, totals: Totals): Reported[] {
+  return app.kinds.flatMap(({ kind: { kind } }) => {
+    const isLeftAlone = [app.events, app.ids].some((lists) => lists?.[kind]?.length === 0);
+    if (totals.usedKinds.has(kind) || (isLeftAlone && !knowledge.inspected.has(kind))) return [];
+    if (knowledge.needsSample.has(kind)) return [];
+    const text = knowledge.inputs.get(kind)?.length
+      ? `No ${kind} was created, because it reads its input. Give it specs.`
+      : `No ${kind} was created. Give it events that it accepts, or list those that make other actors create it.`;
+    return untested([text], `no-actor:${kind}`);
+  });
+}
+
+function mayBeChance({ cause, runs }: Thrown): boolean {
   if (isMistake(cause) || 'syscall' in Object(cause)) return false;
-  return runs < MIN_THROWING_RUNS || hasInvariant(app);
+  return runs < MIN_THROWING_RUNS;
 }
 
 export interface MissingSample {
@@ -118,7 +142,7 @@ export function missingSamples({ knowledge, app }: Run): MissingSample[] {
   });
 }
 
-function unchecked({ knowledge, app }: Run, { events, rested }: Totals): string[] {
+function unchecked({ knowledge, app }: Run, { events }: Totals): string[] {
   return [
     ...[...knowledge.invalid].flatMap(([name, why]) =>
       why ? `Each ${name} was invalid, so it needs a valid sample: ${why}` : [],
@@ -126,8 +150,11 @@ function unchecked({ knowledge, app }: Run, { events, rested }: Totals): string[
     ...[...knowledge.work].flatMap(([name, hasEnded]) =>
       hasEnded ? [] : `${name} never ended. ${REAL_WAIT}`,
     ),
-    ...(events === 0 ? ['No actor accepted an event, so nothing was tested.'] : []),
-    ...(app.whenIdle && !knowledge.wasIdle ? ['No run was idle, so whenIdle was never checked.'] : []),
-    ...(rested === 0 && app.atRest ? ['No run came to rest, so atRest was never checked.'] : []),
+    ...(events === 0
+      ? ['No actor accepted an event, so nothing was tested. Check the events and the ids.']
+      : []),
+    ...(app.whenIdle && !knowledge.wasIdle
+      ? ['No run was idle, so whenIdle was never checked. Let the work end, or check the rule in always.']
+      : []),
   ];
 }

@@ -1,5 +1,6 @@
 // What an exploration learns across its runs: what was reached, and which events a client must not or cannot send.
 import type { ExploredApp } from './options.ts';
+import type { Finding } from './result.ts';
 import { PLACEHOLDER } from './samples-file.ts';
 import type { ValueSources } from './sources.ts';
 import type { Step } from './steps.ts';
@@ -38,15 +39,29 @@ export class Knowledge {
   /** Counts the runs that have started. */
   serial = 0;
   readonly warnings = new Map<string, string>();
+  /** By name: the first finding of each that the user accepts. It does not count as a failure of its run. */
+  readonly accepted = new Map<string, Finding>();
+  /** The kinds whose actors an invariant has asked for. */
+  readonly inspected = new Set<string>();
   /** True once `whenIdle` has been checked. */
   wasIdle = false;
 
   /** By the same names as `needsSample`: the missing fields that were read. */
   readonly reads = new Map<string, readonly string[]>();
   readonly sources: ValueSources;
+  readonly #accept: readonly string[];
 
-  constructor(sources: ValueSources) {
+  constructor(sources: ValueSources, accept: readonly string[] = []) {
     this.sources = sources;
+    this.#accept = accept;
+  }
+
+  /** Returns true if the user accepts the finding. */
+  noteIfAccepted(finding: Finding): boolean {
+    const { name } = finding;
+    if (name === undefined || !this.#accept.includes(name)) return false;
+    if (!this.accepted.has(name)) this.accepted.set(name, finding);
+    return true;
   }
 
   /** The event or the input with this name needs a sample that has these fields. */

@@ -16,7 +16,10 @@ import {
   refuse,
   text,
 } from '../../schemas/options.ts';
+import type { Outcome } from '../reports/test-error.ts';
+import { VERDICT_RULES, type VerdictOptions } from '../reports/verdict.ts';
 import { isSeed } from '../sim/run.ts';
+import type { Exploration } from './result.ts';
 
 /** What the function that builds an application gets, for its fakes. */
 export interface ExploreTools {
@@ -51,7 +54,7 @@ export interface ExploredActor<Context = Record<string, unknown>> {
   readonly context: Context;
   /** The entries of its log that are not trimmed, oldest first. */
   readonly log: readonly unknown[];
-  /** Whether the state with this path, such as `shipping.packed`, is active. */
+  /** Whether the state with this path, such as `shipping.packed`, is active. It throws for an unknown state. */
   matches(state: string): boolean;
 }
 
@@ -135,7 +138,7 @@ export type AppSource = ExploredApp | ((tools: ExploreTools) => ExploredApp | Pr
 export const FAULTS = ['crash', 'failure', 'lost-result', 'delay', 'rollback'] as const;
 export type ExploreFault = (typeof FAULTS)[number];
 
-export interface ExploreOptions {
+export interface ExploreOptions extends VerdictOptions {
   /**
    * The search makes this many runs. With 20 or more, it uses up to half of them to try all short sequences.
    * Default: 200.
@@ -161,10 +164,14 @@ export interface ExploreOptions {
   readonly types?: string;
   /** `explore` reads samples from this JSON file, and adds a placeholder for each that it lacks. Default: none. */
   readonly samples?: string;
-  /** `explore` writes `report.html` and `report.json` to this directory. By default, it writes no report. */
+  /** `explore` writes `report.html`, `report.json` and `junit.xml` to this directory. Default: none. */
   readonly report?: string;
-  /** @internal The module of the command, and by kind the export of each plain machine. */
-  readonly module?: { readonly file: string; readonly machines?: Readonly<Record<string, string>> };
+  /** @internal The module of the command, by kind the export of each plain machine, and who prints the report. */
+  readonly module?: {
+    readonly file: string;
+    readonly machines?: Readonly<Record<string, string>>;
+    onOutcome(outcome: Outcome<Exploration>): void;
+  };
   /** Aborting it ends the exploration after the current run, with the signal's reason. Default: none. */
   readonly signal?: AbortSignal;
 }
@@ -210,6 +217,7 @@ export const EXPLORE_OPTIONS = fields<ExploreOptions>({
   types: text,
   samples: text,
   report: text,
+  ...VERDICT_RULES,
   module: hidden,
   signal: must('an AbortSignal', (signal) => typeof (signal as AbortSignal)?.throwIfAborted === 'function'),
 });

@@ -1,7 +1,11 @@
-// Builds the result of an exploration, and its text.
+// Turns an exploration into a test report, and builds its result and its text.
 import { stripVTControlCharacters } from 'node:util';
+import type { Figure, Problem, TestCase } from '../reports/model.ts';
+import type { Outcome } from '../reports/test-error.ts';
+import { closingParagraphs, reportParagraphs } from '../reports/text.ts';
+import { type JudgedReport, judge, judgementOf, type VerdictOptions } from '../reports/verdict.ts';
 import { describeChart, drawPath, durationText } from './chart.ts';
-import type { Exploration, ExploreFailure } from './result.ts';
+import type { Exploration, ExploreChart, ExploreFailure } from './result.ts';
 import type { Run } from './run.ts';
 
 const MAX_STORY_LINES = 80;
@@ -27,10 +31,56 @@ export interface ReportParts extends Pick<Exploration, 'runs' | 'events'> {
 
 const count = (number: number, noun: string): string => `${number} ${noun}${number === 1 ? '' : 's'}`;
 
-export function reportOf({ run, runs, events, reported, exhaustive }: ReportParts): Exploration {
-  const failures = reported.map((one) => one.failure);
+const loadViews = () => import('../reports/explore-view.tsx');
+
+export function outcomeOf(parts: ReportParts, options: VerdictOptions): Outcome<Exploration> {
+  const { run, runs, events, reported, exhaustive } = parts;
+  const { app, knowledge } = run;
+  const { neverReached, shares } = coverageOf(run);
+  const missed = [...neverReached.states, ...neverReached.transitions];
+  const charts = app.kinds.filter(({ handlers }) => !handlers).map(describeChart);
+  const cases = [
+    { group: app.kinds.map(({ kind }) => kind.kind).join(', '), name: exhaustive ? 'search' : 'replay' },
+  ];
+  const problems = reported.map((one) => problemOf(one, cases, charts));
+  const accepted = [...knowledge.accepted].map(([name, { check, message }]) => ({
+    type: check,
+    name,
+    message: message.split('\n')[0]!,
+  }));
+  const coverage: Figure = async () => (await loadViews()).coverageDrawing(charts, missed);
+  const report = judge(
+    {
+      title: 'explore',
+      summary: `${count(runs, 'run')} with ${count(events, 'event')} reached ${shares}${depthText(exhaustive)}`,
+      cases,
+      findings: [...problems.filter(({ type }) => type !== 'untested'), ...accepted],
+      gaps: problems.filter(({ type }) => type === 'untested'),
+      warnings: [...knowledge.warnings.values()],
+      notes: [{ title: 'Never reached', items: missed }],
+      figures: charts.length > 0 ? [coverage] : [],
+    },
+    options,
+  );
+  const counted = [...report.findings, ...report.gaps];
+  const failures = reported.filter((_, at) => counted.includes(problems[at]!)).map((one) => one.failure);
   const [failure] = failures;
-  const { app, actors, knowledge } = run;
+  const result = {
+    ...judgementOf(report),
+    summary: textOf(report, failures, missed),
+    runs,
+    events,
+    ...(failure && { failure }),
+    failures,
+    exhaustive: exhaustive ?? { depth: 0, runs: 0 },
+    neverReached,
+    warnings: report.warnings,
+    charts,
+  };
+  return { report, result };
+}
+
+function coverageOf({ app, actors, knowledge }: Run): Pick<Exploration, 'neverReached'> & { shares: string } {
   const charts = app.kinds.map((one) => actors.charts.get(one)!);
   const states = charts.flatMap((chart) =>
     [...chart.states].flatMap(([node, name]) => (node.parent ? name : [])),
@@ -44,45 +94,45 @@ export function reportOf({ run, runs, events, reported, exhaustive }: ReportPart
   const missing = (names: string[]) => names.filter((name) => !knowledge.reached.has(name));
   const share = (names: string[], noun: string) =>
     `${names.length - missing(names).length} of ${count(names.length, noun)}`;
-  const neverReached = { states: missing(states), transitions: missing(transitions) };
-  const warnings = [...knowledge.warnings.values()];
-  const totals = `${count(runs, 'run')} with ${count(events, 'event')}`;
-  const shares = `${states.length > 0 ? `${share(states, 'state')} and ` : ''}${share(transitions, 'transition')}`;
-  const sections = [
-    ...reported.flatMap((one, at) => [
-      at > 0 ? [`── Failure ${at + 1} of ${failures.length} ──`] : [],
-      ...failureSections(one),
-    ]),
-    [
-      `${failure ? 'FAIL' : 'PASS'}: ${totals} reached ${shares}.`,
-      ...(exhaustive ? [depthText(exhaustive)] : []),
-      ...listed(`${failures.length} failures:`, failures.length > 1 ? failures.map(titleOf) : []),
-      ...listed('Never reached:', [...neverReached.states, ...neverReached.transitions]),
-      ...warnings.map((warning) => `Warning: ${warning}`),
-    ],
-  ];
-  const summary = sections
-    .filter((lines) => lines.length > 0)
-    .map((lines) => lines.map(printable).join('\n'))
-    .join('\n\n');
   return {
-    passed: !failure,
-    summary,
-    runs,
-    events,
-    ...(failure && { failure }),
-    failures,
-    exhaustive: exhaustive ?? { depth: 0, runs: 0 },
-    neverReached,
-    warnings,
-    charts: app.kinds.filter(({ handlers }) => !handlers).map(describeChart),
+    neverReached: { states: missing(states), transitions: missing(transitions) },
+    shares: `${states.length > 0 ? `${share(states, 'state')} and ` : ''}${share(transitions, 'transition')}`,
   };
 }
 
-function depthText({ depth, runs }: Exploration['exhaustive']): string {
-  return depth > 0
-    ? `Exhaustive to depth ${depth}: ${count(runs, 'run')} covered all sequences of that many events and faults.`
-    : 'Exhaustive to depth 0: the runs did not cover each single event. Raise the number of runs.';
+function problemOf(one: Reported, cases: readonly TestCase[], charts: readonly ExploreChart[]): Problem {
+  const { failure } = one;
+  const [message = '', ...details] = failureSections(one).flatMap((lines, at) =>
+    at > 0 ? ['', ...lines] : lines,
+  );
+  const figure: Figure = async () => (await loadViews()).failureDrawing(failure, charts);
+  return { type: failure.check, name: failure.name, message, details, figure, cases };
+}
+
+/** The stories are long, so the failures are listed once more before the closing lines. */
+function textOf(
+  report: JudgedReport,
+  failures: readonly ExploreFailure[],
+  missed: readonly string[],
+): string {
+  const overview = [
+    ...listed(`${failures.length} failures:`, report.findings.length > 1 ? failures.map(titleOf) : []),
+    ...listed('Never reached:', missed),
+  ];
+  return [
+    ...reportParagraphs(report).slice(0, report.findings.length),
+    overview,
+    ...closingParagraphs(report),
+  ]
+    .filter((lines) => lines.length > 0)
+    .map((lines) => lines.map(printable).join('\n'))
+    .join('\n\n');
+}
+
+function depthText(exhaustive: ReportParts['exhaustive']): string {
+  if (!exhaustive) return '';
+  const advice = exhaustive.depth > 0 ? '' : ' (more runs would cover each single event)';
+  return `, exhaustive to depth ${exhaustive.depth}${advice}`;
 }
 
 function titleOf({ check, message, source }: ExploreFailure): string {
@@ -120,5 +170,7 @@ function listed(title: string, names: readonly string[]): string[] {
 }
 
 function printable(line: string): string {
-  return stripVTControlCharacters(line).replace(/\p{Cc}/gu, ' ');
+  return stripVTControlCharacters(line)
+    .replace(/\p{Cc}/gu, ' ')
+    .trimEnd();
 }

@@ -1,4 +1,5 @@
 // What an exploration reports.
+import type { Judgement } from '../reports/verdict.ts';
 
 export interface ExploreFailure {
   /** `untested` means that the explorer could not test the application, or a part of it. */
@@ -14,6 +15,8 @@ export interface ExploreFailure {
     | 'deploy'
     | 'endless'
     | 'untested';
+  /** What the option `accept` calls it, if it can be accepted. */
+  readonly name?: string;
   readonly message: string;
   /** What happened in the shrunk run. */
   readonly story: readonly { readonly atMs: number; readonly text: string }[];
@@ -56,8 +59,7 @@ export interface ExploreChart {
   }[];
 }
 
-export interface Exploration {
-  readonly passed: boolean;
+export interface Exploration extends Judgement {
   /** The whole report, as text. */
   readonly summary: string;
   /** Without the runs that shrank a failure. */
@@ -66,7 +68,7 @@ export interface Exploration {
   readonly events: number;
   /** The first of `failures`. */
   readonly failure?: ExploreFailure;
-  /** The distinct failures in the order of their discovery, and then what was `untested`. */
+  /** The distinct failures in the order of their discovery, and then what was `untested`. None is accepted. */
   readonly failures: readonly ExploreFailure[];
   /** All sequences of up to `depth` events and faults have run. `runs` is the part of the runs that was not random. */
   readonly exhaustive: { readonly depth: number; readonly runs: number };
@@ -77,7 +79,7 @@ export interface Exploration {
 }
 
 /** A failure within one run. */
-export interface Finding extends Pick<ExploreFailure, 'check' | 'message'> {
+export interface Finding extends Pick<ExploreFailure, 'check' | 'name' | 'message'> {
   /** Tells it from other findings of its check. Default: the words of the message. */
   readonly subject?: string;
   /** What an invariant or a handler threw. */

@@ -5,11 +5,8 @@ import type { WorkNotes } from '../../messaging/simulated-invocation.ts';
 import { idOf } from '../../schemas/custom/actor-name.ts';
 import type { DeadLetterSpec, NamedCall } from '../../schemas/dead-letter.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { hasInvariant } from './options.ts';
 import type { Finding } from './result.ts';
 import type { RunScope } from './scope.ts';
-
-const IF_HARMLESS = 'If it does no harm, add an invariant, which then decides.';
 
 export class Reviews {
   readonly #run: RunScope;
@@ -62,7 +59,7 @@ export class Reviews {
       if (!runs?.some(mayUndo)) this.#warn(subject, message);
       else
         this.#report(
-          { check: 'repeated-work', subject, code, message },
+          { check: 'repeated-work', name: `skipped-call:${kind}.${type}`, subject, code, message },
           'Make the same calls in each run. To undo a call, use send and return.',
         );
     } else if (review === 'UnawaitedCall') {
@@ -73,6 +70,7 @@ export class Reviews {
         this.#report(
           {
             check: 'exception',
+            name: `unawaited-call:${kind}.${type}`,
             subject,
             code,
             message: `${work} did not await a call that failed: ${names}`,
@@ -90,7 +88,13 @@ export class Reviews {
     this.#run.world.clock.after(1, () => {
       if (this.#thrown.has(`${name} of ${kind} ${id}`)) return;
       this.#report(
-        { check: 'exception', subject: `${kind}.${name} scope`, cause, message },
+        {
+          check: 'exception',
+          name: `lost-send:${kind}.${name}`,
+          subject: `${kind}.${name} scope`,
+          cause,
+          message,
+        },
         'For example, forEach does not await its callbacks.',
       );
     });
@@ -112,14 +116,9 @@ export class Reviews {
     return false;
   }
 
-  /** Only the application knows whether such a call does harm, so its invariants decide if it has any. */
-  #report(finding: Finding & { readonly subject: string }, advice: string): void {
-    const { app, tell, fail } = this.#run;
-    if (hasInvariant(app)) this.#warn(finding.subject, finding.message);
-    else {
-      tell(() => finding.message);
-      fail({ ...finding, message: `${finding.message}\n${advice} ${IF_HARMLESS}` });
-    }
+  #report(finding: Finding, advice: string): void {
+    this.#run.tell(() => finding.message);
+    this.#run.fail({ ...finding, message: `${finding.message}\n${advice}` });
   }
 
   #warn(subject: string, text: string): void {

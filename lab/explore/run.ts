@@ -13,6 +13,7 @@ import { BareEvents } from './bare-events.ts';
 import { deadEndOf } from './chart.ts';
 import { Clients } from './clients.ts';
 import { identityOf } from './findings.ts';
+import { ignoredResult, noting } from './invariants.ts';
 import type { Knowledge } from './knowledge.ts';
 import { type AppSource, checkApp, type ExploredApp, type ExploredState } from './options.ts';
 import { Replicas } from './replicas.ts';
@@ -87,6 +88,8 @@ export class Run implements RunScope {
   readonly #sleeps = new Set<Timer>();
   readonly #timers: UserTimers;
   readonly #options: RunOptions;
+  /** `state`, for invariants. */
+  readonly #inspected: ExploredState;
   #hasFailed = false;
   #tellsStory = false;
   #isClosed = false;
@@ -135,6 +138,7 @@ export class Run implements RunScope {
       calls: this.clients.calls,
       deadLetters: actors.deadLetters,
     };
+    this.#inspected = noting(this.state, this.knowledge.inspected);
     world.hooks = {
       onError: (error, source) => {
         this.clients.onError(error, source);
@@ -162,7 +166,7 @@ export class Run implements RunScope {
   };
 
   readonly fail = (finding: Finding): void => {
-    if (this.isOver) return;
+    if (this.isOver || this.knowledge.noteIfAccepted(finding)) return;
     const ids = [...this.actors.live.values(), ...this.actors.deleted].map(({ id }) => id);
     const identity = identityOf(finding, [...ids, ...Object.values(this.app.ids ?? {}).flat()]);
     if (!this.findings.has(identity)) this.findings.set(identity, finding);
@@ -465,11 +469,19 @@ export class Run implements RunScope {
   #checkInvariant(check: 'always' | 'whenIdle' | 'atRest'): void {
     if (this.isOver) return;
     try {
-      const verdict = this.app[check]?.(this.state);
+      const verdict = this.app[check]?.(this.#inspected);
+      const ignored = ignoredResult(verdict);
       if (isPromise(verdict)) {
         verdict.catch(() => {});
         this.fail({ check: 'untested', message: `${check} returned a promise, but must be synchronous` });
-      } else if (verdict === false || typeof verdict === 'string')
+      } else if (ignored)
+        this.fail({
+          check: 'untested',
+          subject: check,
+          code: this.app[check],
+          message: `${check} returned ${ignored}, which cannot fail it: return a boolean, a text or nothing`,
+        });
+      else if (verdict === false || typeof verdict === 'string')
         this.fail({
           check,
           code: this.app[check],

@@ -1,8 +1,9 @@
 // Formats a check as SARIF 2.1.0, which code scanning tools show at the line of each finding.
-import { CAUSES, type CauseId, type CheckReport, type Finding, keyOf } from '../check/findings.ts';
+import { CAUSES, type CauseId, type Finding, keyOf } from '../check/findings.ts';
+import type { JudgedCheck } from './check-outcome.ts';
 
 export function checkSarif(
-  { findings, accepted, assumptions, warnings }: CheckReport,
+  { findings, accepted, gaps, assumptions, warnings }: JudgedCheck,
   version: string,
 ): string {
   const all = [...findings, ...accepted];
@@ -11,10 +12,11 @@ export function checkSarif(
   const notifications = [
     ...assumptions.map((text) => ({ level: 'note', message: { text: `Assumed: ${text}` } })),
     ...warnings.map((text) => ({ level: 'warning', message: { text } })),
+    ...gaps.map((text) => ({ level: 'error', message: { text: `Not tested: ${text}` } })),
   ];
   const run = {
     tool: { driver: { name: 'troupe sim check', version, rules } },
-    invocations: [{ executionSuccessful: true, toolExecutionNotifications: notifications }],
+    invocations: [{ executionSuccessful: gaps.length === 0, toolExecutionNotifications: notifications }],
     results: all.map((finding) => resultOf(finding, ids)),
   };
   const $schema = 'https://json.schemastore.org/sarif-2.1.0.json';

@@ -3,7 +3,7 @@ import { type CheckReport, type Finding, type Patch, SEVERITIES } from '../check
 import { editText } from '../check/patch.ts';
 import { pluralize } from './report.ts';
 
-export function checkVerdict({ findings, accepted, experiments }: CheckReport): string {
+export function checkSummary({ findings, accepted, experiments }: CheckReport): string {
   const counts = SEVERITIES.flatMap((severity) => {
     const own = findings.filter((finding) => finding.severity === severity);
     if (!own[0]) return [];
@@ -19,6 +19,9 @@ export function checkVerdict({ findings, accepted, experiments }: CheckReport): 
 }
 
 export const newMark = ({ isNew }: Finding): string => (isNew ? '  (new)' : '');
+
+export const findingTitle = (finding: Finding): string =>
+  `${finding.severity.toUpperCase()} ${finding.id}  ${finding.file}:${finding.line}${newMark(finding)}`;
 
 export const rerunText = ({ fixed, reason }: Patch): string =>
   fixed

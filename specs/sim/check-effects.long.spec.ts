@@ -1,11 +1,12 @@
 // What `troupe sim check` measures for each container, which patches it verifies, and which findings are new.
 import { terminalReport } from '../../cli/sim/check-terminal.ts';
 import { withField } from '../../lab/check/patch.ts';
-import { checkJunit } from '../../lab/reports/check-junit.ts';
+import { checkOutcome } from '../../lab/reports/check-outcome.ts';
 import { checkSarif } from '../../lab/reports/check-sarif.ts';
+import { junitXml } from '../../lab/reports/junit-xml.ts';
 import { toYaml } from '../../schemas/manifest.ts';
 import { app, object, service, workload } from './support/apps.ts';
-import { check } from './support/check.ts';
+import { check, unfinished } from './support/check.ts';
 
 const POD = 'spec.template.spec';
 const META = 'spec.template.metadata';
@@ -81,11 +82,11 @@ const CASES: [title: string, experiment: string, newAndOld: object[][], findings
 ];
 
 test.each(CASES)('%s', async (_, name, [manifests, from], expected) => {
-  const { findings, warnings } = await check(manifests!, [name], { from });
+  const { findings, warnings, unjudged } = await check(manifests!, [name], { from });
   const lines = findings.map(({ advisory, severity, id, path, patch }) =>
     `${advisory ? 'advice' : severity} ${id} ${path} ${patch?.fixed ?? ''}`.trim(),
   );
-  expect([lines, warnings]).toEqual([expected, []]);
+  expect([lines, warnings, unfinished(unjudged)]).toEqual([expected, [], []]);
 });
 
 const listening = (name: string, containerPort: number) =>
@@ -184,10 +185,11 @@ describe('with a previous release', () => {
   test('every format marks the new findings, and only those fail', async () => {
     const report = await check([...from, ...app('cart', 1)], ['node-loss'], { from, failOn: 'new' });
     expect(report).toMatchObject({ passed: false, findings: [{ isNew: false }, { isNew: true }] });
-    expect(terminalReport(report)).toMatch(
+    const outcome = checkOutcome(report.unjudged);
+    expect(terminalReport(outcome)).toMatch(
       /web\n.*yaml:\d+\n[\s\S]*cart\n.*\(new\)\n[\s\S]*2 errors \(1 new\)/,
     );
-    expect(checkJunit(report).match(/<failure/g)).toHaveLength(1);
+    expect(junitXml(outcome.report).match(/<failure/g)).toHaveLength(1);
     expect(checkSarif(report, '1').match(/(?<="baselineState": ")\w+/g)).toEqual(['unchanged', 'new']);
   });
 

@@ -6,9 +6,10 @@ import { terminalReport } from '../../cli/sim/check-terminal.ts';
 import { renderingSources } from '../../cli/sim/render.ts';
 import { sources } from '../../cli/world.ts';
 import { loadInput } from '../../lab/check/input.ts';
-import { checkHtml } from '../../lab/reports/check-html.tsx';
-import { checkJunit } from '../../lab/reports/check-junit.ts';
+import { checkOutcome } from '../../lab/reports/check-outcome.ts';
 import { checkSarif } from '../../lab/reports/check-sarif.ts';
+import { htmlPage } from '../../lab/reports/html.tsx';
+import { junitXml } from '../../lab/reports/junit-xml.ts';
 import { toYaml } from '../../schemas/manifest.ts';
 import { app, CLAIM, DISK, MOUNTED, object, template, workload } from './support/apps.ts';
 import { check } from './support/check.ts';
@@ -199,12 +200,13 @@ test('stubs let the application start, and every output lists them', async () =>
   const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }];
   const route = object('gateway.networking.k8s.io/v1', 'HTTPRoute', 'web', { rules: [] });
   const web = app('web', 1, { ...MOUNTED, ...needs('tls') }, { volumes });
-  const report = await check([...web, claim('gp3'), route, HOOK, ...PERMISSION], ['hung-job']);
-  expect([report.findings, report.warnings]).toEqual([[], []]);
+  const report = await check([...web, claim('gp3'), route, HOOK, ...PERMISSION], ['install']);
+  expect([report.findings, report.warnings, report.gaps]).toEqual([[], [], []]);
+  const outcome = checkOutcome(report.unjudged);
   for (const text of [
-    terminalReport(report),
-    checkHtml(report),
-    checkJunit(report),
+    terminalReport(outcome),
+    await htmlPage(outcome.report),
+    junitXml(outcome.report),
     checkSarif(report, '1'),
   ]) {
     expect(text).toContain('StorageClass gp3 exists');

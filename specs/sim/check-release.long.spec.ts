@@ -3,7 +3,7 @@ import { withField } from '../../lab/check/patch.ts';
 import { hooksAt } from '../../lab/engine/hooks.ts';
 import { replay } from '../../lab/index.ts';
 import { app, MOUNTED, object, PROBED, service, template, workload } from './support/apps.ts';
-import { check } from './support/check.ts';
+import { check, unfinished } from './support/check.ts';
 
 const POD = 'spec.template.spec';
 const HOOK = 'metadata.annotations[helm.sh/hook]';
@@ -123,7 +123,7 @@ test.each(CASES)('%s', async (_, name, manifests, expected, from = undefined) =>
   const lines = report.findings.map(({ severity, id, path, patch }) =>
     `${severity} ${id} ${path} ${patch?.fixed ?? ''}`.trim(),
   );
-  expect([lines, report.warnings.filter((one) => !one.includes('no workload'))]).toEqual([expected, []]);
+  expect([lines, report.warnings, unfinished(report.unjudged)]).toEqual([expected, [], []]);
   expect(report.runs).toBeGreaterThan(1);
   expect(JSON.stringify(report)).not.toMatch(/hunter2|aHVudGVyMj/);
 });
@@ -140,12 +140,12 @@ test('with --wait, a claim that no pod uses fails the release, and the run repla
   ]);
 });
 
-test('a previous release that is invalid does not fail the check', async () => {
-  const { passed, warnings } = await check(web(), ['upgrade'], {
+test('a previous release that is invalid leaves the upgrade untested', async () => {
+  const { verdict, gaps } = await check(web(), ['upgrade'], {
     from: [withField(web()[1]!, 'spec.replicas', 'one')],
   });
-  expect([passed, warnings]).toEqual([
-    true,
+  expect([verdict, gaps]).toEqual([
+    'untested',
     [expect.stringMatching(/previous release is invalid: old.yaml:\d+: spec.replicas/)],
   ]);
 });

@@ -2,9 +2,10 @@
 import { readFileSync } from 'node:fs';
 import { terminalReport } from '../../cli/sim/check-terminal.ts';
 import { replay } from '../../lab/index.ts';
-import { checkHtml } from '../../lab/reports/check-html.tsx';
-import { checkJunit } from '../../lab/reports/check-junit.ts';
+import { checkOutcome } from '../../lab/reports/check-outcome.ts';
 import { checkSarif } from '../../lab/reports/check-sarif.ts';
+import { htmlPage } from '../../lab/reports/html.tsx';
+import { junitXml } from '../../lab/reports/junit-xml.ts';
 import { app, budget, object, PROBED, service } from './support/apps.ts';
 import { check, checkConfig } from './support/check.ts';
 
@@ -38,12 +39,14 @@ describe('the example', () => {
 
   test('prints what the guide shows', () => {
     const shown = /```text\n([^`]*?) {4}Replay/.exec(readFileSync('docs/guides/sim-check.md', 'utf8'))![1]!;
-    expect(terminalReport(report).replaceAll('app.yaml', 'shop.yaml')).toContain(shown);
+    expect(terminalReport(checkOutcome(report.unjudged)).replaceAll('app.yaml', 'shop.yaml')).toContain(
+      shown,
+    );
   });
 
   test('folds advice into one line and groups repeats, unless all is asked for', () => {
     const repeat = { ...report.findings[2]!, workload: 'Deployment default/search' };
-    const more = { ...report, findings: [...report.findings, repeat] };
+    const more = checkOutcome({ ...report.unjudged, findings: [...report.findings, repeat] });
     const headings = (text: string) => text.match(/(ERROR|WARNING) [\w-]+/g);
     expect(headings(terminalReport(more))).toEqual(['ERROR pdb-blocks-drain', 'ERROR single-replica']);
     expect(terminalReport(more)).toMatch(
@@ -53,17 +56,20 @@ describe('the example', () => {
   });
 
   test('fails one JUnit case for each error', () => {
-    expect(checkJunit(report).match(/(?<=<failure type=")[\w-]+/g)).toEqual([
+    expect(junitXml(checkOutcome(report.unjudged).report).match(/(?<=<failure type=")[\w-]+/g)).toEqual([
       'pdb-blocks-drain',
       'single-replica',
     ]);
   });
 
-  test("keeps the user's text as text in every format", () => {
+  test("keeps the user's text as text in every format", async () => {
     const file = 'a b/<script>\u001b.yaml';
-    const odd = { ...report, findings: [{ ...report.findings[0]!, file }] };
-    for (const text of [checkHtml(odd), checkJunit(odd)]) expect(text).not.toContain('<script>');
-    expect(JSON.parse(checkSarif(odd, '1.0.0')).runs[0].results[0].locations[0].physicalLocation).toEqual({
+    const odd = checkOutcome({ ...report.unjudged, findings: [{ ...report.findings[0]!, file }] });
+    for (const text of [await htmlPage(odd.report), junitXml(odd.report)])
+      expect(text).not.toContain('<script>');
+    expect(
+      JSON.parse(checkSarif(odd.result, '1.0.0')).runs[0].results[0].locations[0].physicalLocation,
+    ).toEqual({
       artifactLocation: { uri: 'a%20b/%3Cscript%3E%1B.yaml' },
       region: { startLine: lineOf('minAvailable') },
     });
@@ -75,7 +81,7 @@ test('a workload that does not start hides neither its next cause nor those of o
     name: key,
     valueFrom: { configMapKeyRef: { name: 'settings', key } },
   }));
-  const { findings, warnings } = await check(
+  const { findings, gaps } = await check(
     [
       { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'settings' } },
       ...app('shop', 1, { env }),
@@ -91,7 +97,7 @@ test('a workload that does not start hides neither its next cause nor those of o
     'unschedulable Deployment default/shop-api',
     'service-selector Service default/lost',
   ]);
-  expect(warnings).toEqual(['Deployment default/shop-api does not start, so no other experiment ran on it']);
+  expect(gaps).toEqual([expect.stringMatching(/^Deployment default\/shop-api does not start/)]);
 });
 
 test('a patch after which requests still fail is not verified', async () => {
@@ -110,7 +116,8 @@ test('an annotation or the configuration accepts a finding', async () => {
   });
   const accept = [{ id: 'service-selector', object: 'service/b', reason: 'an operator creates the pods' }];
   const report = await check([first!, second!, checkConfig({ accept })]);
-  expect(report).toMatchObject({ passed: true, findings: [] });
+  expect(report.findings).toEqual([]);
+  expect(checkOutcome(report.unjudged, { accept: ['no-workload'] }).result.passed).toBe(true);
   expect(report.accepted.map(({ acceptedBy }) => acceptedBy)).toEqual([
     expect.stringMatching(/^app.yaml:\d+$/),
     expect.stringMatching(/^app.yaml:\d+: an operator creates the pods$/),

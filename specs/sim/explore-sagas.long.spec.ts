@@ -111,7 +111,7 @@ describe("the guide's payout", () => {
   }, 300_000);
 });
 
-describe('without an invariant', () => {
+describe('a call that goes wrong', () => {
   const few = { runs: 1, depth: 1, faults: [] };
   const Wallet = defineHandlers({
     kind: 'Wallet',
@@ -180,18 +180,17 @@ describe('without an invariant', () => {
       'exception',
       /"pay" .*send "credit"/,
     ],
-  ])('%s fails, or is a warning beside an invariant', async (_, body, check, message) => {
+  ])('%s fails with or without an invariant, unless it is accepted', async (_, body, check, message) => {
     const { failure } = await failedReport(appOf(body), few);
     expect(failure).toMatchObject({
       check,
       message: expect.stringMatching(message),
       source: expect.stringContaining('explore-sagas'),
     });
-    const { warnings } = await explore(
-      { ...appOf(body), always: ({ deadLetters }) => deadLetters.length === 0 },
-      { replay: failure.replay },
-    );
-    expect(warnings).toEqual([expect.stringMatching(message)]);
+    const app = { ...appOf(body), always: ({ deadLetters }: ExploredState) => deadLetters.length === 0 };
+    const { name, replay } = failure;
+    expect((await failedReport(app, { replay })).failure).toEqual(failure);
+    expect((await explore(app, { replay, accept: [name!] })).summary).toContain(`Accepted: ${name}: `);
   });
 
   test("an effect's unawaited call fails", async () => {

@@ -13,7 +13,7 @@ test.each(['0 0 31L * *', '@yearly'])('each run with the schedule %s comes to re
     { kinds: [Plan], ids: { Plan: ['a'] }, events: { Plan: ['subscribe'] }, atRest() {} },
     { runs: 4 },
   );
-  expect(summary).toContain('PASS: 4 runs');
+  expect(summary).toContain('PASS explore: 4 runs');
   expect(summary).not.toContain('ended before');
 });
 

@@ -165,17 +165,10 @@ describe('work that throws in every run', () => {
     expect(report.neverReached.transitions).toEqual(['Till.redeem']);
   });
 
-  test('passes under an invariant, unless the error is a mistake', async () => {
-    const app = (work: any) => ({ kinds: [working(fromPromise(work))], ...go, atRest: () => true });
-    expect((await explore(app(reject), calm)).warnings).toHaveLength(1);
-    expect(
-      (
-        await failedReport(
-          app(async ({ no }: any) => no.field),
-          calm,
-        )
-      ).failure.check,
-    ).toBe('untested');
+  test('is untested under an invariant too, unless it is accepted', async () => {
+    const app = { kinds: [working(fromPromise(reject))], ...go, atRest: () => true };
+    expect((await failedReport(app, calm)).failure.name).toBe('always-throws:Job.work');
+    expect((await explore(app, { ...calm, accept: ['always-throws:Job.work'] })).failures).toEqual([]);
   });
 });
 
@@ -217,7 +210,7 @@ describe('short sequences', () => {
     const atRest = ({ actors }: any) => void texts.push(actors('Job')[0].context.text);
     const report = await explore({ kinds, atRest }, { runs, depth: 3 });
     expect(report).toMatchObject({ runs, exhaustive: { depth, runs: short } });
-    expect(report.summary).toContain(`Exhaustive to depth ${depth}`);
+    expect(report.summary).toContain(`exhaustive to depth ${depth}`);
     expect(new Set(texts.slice(0, short).filter(({ length }) => length === depth)).size).toBe(3 ** depth);
   });
 
@@ -305,7 +298,7 @@ describe('a machine that starts by itself', () => {
     ['reads', ({ input }: any) => ({ count: input.items.length })],
     ['spreads', ({ input }: any) => ({ ...input })],
     ['keeps', ({ input }: any) => ({ order: input })],
-  ])('is untested alone, and a warning beside a tested kind, if it %s its input', async (_, context) => {
+  ])('is untested alone and beside a tested kind, if it %s its input', async (_, context) => {
     const actions = assign(({ context }: any) => ({ count: context.items.length }));
     const Job = job({ context, after: { 10: { actions } } });
     expect((await failedReport({ kinds: [Job] }, calm)).failure.message).toMatch(
@@ -316,8 +309,8 @@ describe('a machine that starts by itself', () => {
       {},
       'Door',
     );
-    expect((await explore({ kinds: [Job, Door] }, calm)).warnings).toEqual([
-      expect.stringContaining('No Job was created'),
+    expect((await failedReport({ kinds: [Job, Door] }, calm)).failures).toMatchObject([
+      { name: 'no-actor:Job', message: expect.stringContaining('it reads its input') },
     ]);
   });
 

@@ -201,7 +201,7 @@ describe('explore', () => {
     const timed = door({ open: { after: { 60000: 'shut' } } });
     expect((await failedReport({ kinds: [timed], whenIdle })).failure.check).toBe('whenIdle');
     const working = door({ open: { invoke: { ...ignoresError, onError: 'shut' } } });
-    expect((await explore({ kinds: [working], whenIdle }, few)).passed).toBe(true);
+    expect((await explore({ kinds: [working], whenIdle }, { ...few, strict: false })).failures).toEqual([]);
   });
 
   test('does not check whenIdle between the attempts of a handler', async () => {
@@ -268,7 +268,7 @@ describe('explore', () => {
     const [first, second] = await Promise.all([failedReport(app), failedReport(app)]);
     expect(second).toEqual(first);
     expect(first.summary).toContain('a client sends push { force: 2 }');
-    expect(first.summary).toContain('  ○ shut\n      ━━ push ━━▶ open  (1)\n  ● open');
+    expect(first.summary).toContain('    ○ shut\n        ━━ push ━━▶ open  (1)\n    ● open');
     process.env.TROUPE_REPLAY = first.failure.replay;
     try {
       expect((await failedReport(app)).summary).toContain('The replayed run');

@@ -214,7 +214,11 @@ const SECTIONS: readonly Section[] = [
     types: ['lab/engine/user-invariants.ts EventuallyOptions'],
   },
   { title: 'explore', table: APP_OPTIONS, types: ['lab/explore/options.ts ExploredApp'] },
-  { title: 'explore options', table: EXPLORE_OPTIONS, types: ['lab/explore/options.ts ExploreOptions'] },
+  {
+    title: 'explore options',
+    table: EXPLORE_OPTIONS,
+    types: ['lab/explore/options.ts ExploreOptions', 'lab/reports/verdict.ts VerdictOptions'],
+  },
   {
     title: 'testNats',
     table: NATS_TEST_OPTIONS,

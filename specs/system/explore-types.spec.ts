@@ -148,16 +148,16 @@ test('without TypeScript, it adds each missing sample to a file and keeps those 
     return explore(file);
   };
   expect(await explore(file)).toMatchObject({
-    code: 2,
+    code: 3,
     summary: expect.stringMatching(
-      /typescript is not installed.*\nReplace each <TODO> in plain.explore.json/,
+      /typescript is not installed.*\n {2}Replace each <TODO> in plain.explore.json/,
     ),
   });
   expect(samples()).toEqual({ CartMachine: [{ owner: '<TODO>' }] });
   const CartMachine = [{ owner: { name: 'Ada' } }];
-  expect((await run({ CartMachine })).code).toBe(2);
+  expect((await run({ CartMachine })).code).toBe(3);
   expect(samples()).toEqual({ CartMachine, 'CartMachine.fill': [{ items: '<TODO>' }] });
-  expect((await explore(file)).code).toBe(2);
+  expect((await explore(file)).code).toBe(3);
   expect(await run({ CartMachine, 'CartMachine.fill': [{ items: [] }] })).toMatchObject({
     code: 0,
     neverReached: { states: [] },
@@ -183,7 +183,7 @@ test('the library reads the types of handlers and kinds from its caller, only if
   );
   expect(await node(file)).toEqual({
     code: 0,
-    stderr: '',
+    stderr: expect.stringMatching(/^\(node:\d+\) \[TROUPE_EXPLORE\] Warning: Values for Bell.ring/),
     stdout: expect.stringMatching(/^\nValues for Bell.ring, Diary.note came/),
   });
 });
@@ -216,5 +216,5 @@ test('concurrent promises without onError fail once each, and one that reads a t
   const { failures } = await explore(write('both.js', source('')), '--runs=60');
   expect(failures.map(({ message }) => /left|right/.exec(message)?.[0]).sort()).toEqual(['left', 'right']);
   const asking = await explore(write('asks.js', source("terminal.question('?', () => {})")), '--faults=none');
-  expect(asking).toMatchObject({ code: 2, summary: expect.stringContaining('reads from a terminal') });
+  expect(asking).toMatchObject({ code: 3, summary: expect.stringContaining('reads from a terminal') });
 });

@@ -86,7 +86,7 @@ describe('lookup in sim check', () => {
       if (options.scenario.name === 'upgrade') last = result;
       return result;
     };
-    const { findings, warnings } = await checkApplication({
+    const { findings, warnings, gaps } = await checkApplication({
       input,
       config: readConfig(input),
       seed: 1,
@@ -97,7 +97,10 @@ describe('lookup in sim check', () => {
     const own = findings.filter(({ experiment }) => experiment.name === 'upgrade');
     return {
       findings: own.map(({ id, path }) => `${id} ${path}`),
-      warnings,
+      warnings: [
+        ...warnings,
+        ...gaps.filter(({ type }) => type !== 'no-workload').map(({ message }) => message),
+      ],
       objects: last.snapshot.objects,
       serverSideFailure: last.violation,
     };

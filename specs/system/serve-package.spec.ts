@@ -270,7 +270,7 @@ test('explore prints the failure of its guide in Vitest and in Jest, under fake 
   expect(reports.map((report) => JSON.parse(report).numPassedTests)).toEqual([1, 1]);
 });
 
-test('sim explore exits with 0 for a pass, 1 for a failure and 2 if it lacks samples', async () => {
+test('sim explore exits with 0 for a pass, 1 for a failure and 3 if it lacks samples', async () => {
   const own = join(installed.directory, 'node_modules/troupe');
   const explore = (example: string, runs: string) =>
     promisify(execFile)(process.execPath, [
@@ -281,13 +281,13 @@ test('sim explore exits with 0 for a pass, 1 for a failure and 2 if it lacks sam
       '--runs',
       runs,
     ]);
-  expect((await explore('simulation/explore-saga.ts', '5')).stdout).toContain('PASS: 5 runs');
+  expect((await explore('simulation/explore-saga.ts', '5')).stdout).toContain('PASS explore: 5 runs');
   await expect(explore('simulation/payment.ts', '200')).rejects.toMatchObject({
     code: 1,
     stdout: expect.stringContaining('was done twice'),
   });
   await expect(explore('kinds/saga.ts', '2')).rejects.toMatchObject({
-    code: 2,
+    code: 3,
     stdout: expect.stringContaining('needs a sample'),
   });
 });

@@ -123,7 +123,6 @@ const ADAPTERS = [
   'actors/node/drivers/pressure/real',
   'actors/node/agent/real/',
   'lab/explore/types/',
-  'lab/explore/report-files.ts',
   'lab/reports/files.ts',
   'lab/explore/samples-file.ts',
   'lab/registry/',

@@ -13,8 +13,8 @@ import { formatMs } from '../../engine/explanation.ts';
 import { JobWatch } from '../../engine/jobs.ts';
 import { objectForKubernetes } from '../../engine/kubernetes-profile.ts';
 import { applyManifests, settle } from '../../engine/run.ts';
-import { prepareDirectory } from '../../explore/report-files.ts';
 import { runAtEnd } from '../../programs/real/watchdog.ts';
+import { prepareReportDirectory } from '../../reports/files.ts';
 import { parseScenario } from '../../scenarios/parse.ts';
 import type { Scenario } from '../../scenarios/scenario.ts';
 import { createLab } from '../creation.ts';
@@ -38,7 +38,7 @@ const DURATION = '168h';
 export async function setUpLab(options: LabOptions, exposed?: ExposedMembers): Promise<StartedLab> {
   const { nodes = 3, hosts = 1, profile, signal = new AbortController().signal } = options;
   const inputs = await readLabInputs(options);
-  if (options.report) await prepareDirectory(options.report);
+  if (options.report) await prepareReportDirectory(options.report);
   signal.throwIfAborted();
   const clock = systemClock();
   const progress = progressOf(options);

@@ -4,6 +4,7 @@ import { readConfig } from '../../../lab/check/config.ts';
 import type { CheckReport } from '../../../lab/check/findings.ts';
 import { type InputOptions, loadInput } from '../../../lab/check/input.ts';
 import { type ReplayFile, runSeed } from '../../../lab/index.ts';
+import { checkOutcome, type JudgedCheck } from '../../../lab/reports/check-outcome.ts';
 import { toYaml } from '../../../schemas/manifest.ts';
 
 type Manifests = string | readonly object[];
@@ -36,7 +37,7 @@ export async function check(
   manifests: Manifests,
   only?: readonly string[],
   { from, waits, chart, failOn, patchesText }: Options = {},
-): Promise<CheckReport & { replays: ReplayFile[] }> {
+): Promise<JudgedCheck & { unjudged: CheckReport; replays: ReplayFile[] }> {
   const previous = from ? { paths: ['old.yaml'], sources: sourcesOf(from) } : undefined;
   const input = await loadInput({
     paths: ['app.yaml'],
@@ -55,7 +56,11 @@ export async function check(
     map: (items, work) => Promise.all(items.map((item) => work(item, runSeed))),
     replayOf: (_, file) => String(replays.push(file) - 1),
   });
-  return { ...report, replays };
+  return { ...checkOutcome(report).result, unjudged: report, replays };
 }
 
 export const checkConfig = (spec: object) => ({ apiVersion: 'lab.troupe.dev/v1', kind: 'Check', spec });
+
+/** The gaps of workloads and experiments that did not start. */
+export const unfinished = ({ gaps }: CheckReport) =>
+  gaps.filter(({ type }) => /^not-(started|run)$/.test(type));

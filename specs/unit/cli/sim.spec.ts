@@ -42,7 +42,11 @@ test.each([
   ['sim check app.yaml --only drain', 'invalid argument "drain" for "--only"'],
   [
     'sim check app.yaml -o xml',
-    'invalid argument "xml" for "--output" flag: must be json, junit, sarif or html',
+    'invalid argument "xml" for "--output" flag: must be json, junit, html or sarif',
+  ],
+  [
+    'sim check app.yaml --accept single-replica',
+    'invalid argument "single-replica" for "--accept" flag: annotate the object',
   ],
   ['sim check app.yaml --config typo.yaml', 'typo.yaml:2: kind: Unsupported value'],
   ['sim nats --server nats://127.0.0.1:1 -- true', '--server does not apply'],

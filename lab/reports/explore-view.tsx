@@ -1,11 +1,10 @@
-// Renders an exploration as one HTML file: each failure with its steps and its paths, and then what all runs reached.
+// The figures of an exploration's page: a failure with its steps and its paths, and what all runs reached.
 import type { VNode } from 'preact';
 import { STATECHART_CSS } from '../../dashboard/statechart/statechart.tsx';
 import { durationText } from '../explore/chart.ts';
-import type { Exploration, ExploreChart, ExploreFailure } from '../explore/result.ts';
-import { List } from './check-html.tsx';
+import type { ExploreChart, ExploreFailure } from '../explore/result.ts';
 import { CoverageCharts, PathCharts } from './explore-charts.tsx';
-import { htmlPage } from './html-report.tsx';
+import type { Drawing } from './model.ts';
 
 const MAX_STEPS = 400;
 const MAX_PATHS = 6;
@@ -21,63 +20,26 @@ const CSS = `${STATECHART_CSS}
 code { overflow-wrap: anywhere; user-select: all; }
 `;
 
-export function exploreHtml(report: Exploration): string {
-  const { passed, failure, failures, runs, events, exhaustive, charts, neverReached, warnings } = report;
-  const [verdict, tone] = passed
-    ? ['PASS', 'good']
-    : failure?.check === 'untested'
-      ? ['UNTESTED', 'warn']
-      : ['FAIL', 'bad'];
-  const missed = [...neverReached.states, ...neverReached.transitions];
-  const body = (
-    <main>
-      <h1>
-        <span class="badge" data-tone={tone}>
-          {verdict}
-        </span>{' '}
-        Exploration
-      </h1>
-      <p class="muted">
-        Findings: {failures.length} · Runs: {runs} · Events: {events} · Exhaustive depth: {exhaustive.depth}
-      </p>
-      {failures.map((one, at) => (
-        <FailureView key={at} failure={one} charts={charts} />
-      ))}
-      <List title="Warnings" items={warnings} />
-      {charts.length > 0 && (
-        <section class="card">
-          <h2>Coverage</h2>
-          <p class="muted">The runs reached what is blue. No run took a transition that is marked with ✗.</p>
-          <div class="columns">
-            {charts.map((chart) => (
-              <CoverageCharts key={chart.kind} chart={chart} missed={new Set(missed)} />
-            ))}
-          </div>
-        </section>
-      )}
-      <List title="Never reached" items={missed} />
-    </main>
+export function coverageDrawing(charts: readonly ExploreChart[], missed: readonly string[]): Drawing {
+  const view = (
+    <section class="card">
+      <h2>Coverage</h2>
+      <p class="muted">The runs reached what is blue. No run took a transition that is marked with ✗.</p>
+      <div class="columns">
+        {charts.map((chart) => (
+          <CoverageCharts key={chart.kind} chart={chart} missed={new Set(missed)} />
+        ))}
+      </div>
+    </section>
   );
-  return htmlPage(`${verdict} explore`, body, CSS);
+  return { view, css: CSS };
 }
 
-function FailureView({
-  failure,
-  charts,
-}: {
-  failure: ExploreFailure;
-  charts: readonly ExploreChart[];
-}): VNode {
-  const { check, message, source, story, replay, paths = [] } = failure;
-  const [title, ...details] = message.split('\n');
-  return (
-    <section class="card">
-      <h2>
-        <span class="badge" data-tone={check === 'untested' ? 'warn' : 'bad'}>
-          {check}
-        </span>{' '}
-        {title}
-      </h2>
+export function failureDrawing(failure: ExploreFailure, charts: readonly ExploreChart[]): Drawing {
+  const { message, source, story, replay, paths = [] } = failure;
+  const details = message.split('\n').slice(1);
+  const view = (
+    <>
       {details.length > 0 && <p class="message">{details.join('\n')}</p>}
       {source && (
         <p>
@@ -102,8 +64,9 @@ function FailureView({
           Replay: <code>TROUPE_REPLAY={replay}</code>
         </p>
       )}
-    </section>
+    </>
   );
+  return { view, css: CSS };
 }
 
 function Steps({ story }: Pick<ExploreFailure, 'story'>): VNode {

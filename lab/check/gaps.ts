@@ -1,0 +1,48 @@
+// What a check was asked to test and did not.
+import type { Problem } from '../reports/model.ts';
+import type { ImageBehavior } from '../scenarios/scenario.ts';
+import { containerFields, type Workload } from './application.ts';
+import { behaviorFor } from './trial.ts';
+
+/** `Deployment default/web` becomes `deployment/default/web`, as in the configuration. */
+const nameOf = (label: string): string => label.toLowerCase().replace(' ', '/');
+
+function gap(type: string, subjects: readonly string[], message: string): Problem {
+  return { type, name: [type, ...subjects].join(':'), message };
+}
+
+export const skippedDirectory = (path: string): Problem =>
+  gap('skipped', [path], `${path} has manifests that were not read: add -R, or pass it as a path`);
+
+export const notStarted = (label: string): Problem =>
+  gap(
+    'not-started',
+    [nameOf(label)],
+    `${label} does not start, so no other experiment ran on it: fix its finding`,
+  );
+
+export const notRun = (experiment: string, label: string | undefined, reason: string): Problem =>
+  gap(
+    'not-run',
+    label ? [experiment, nameOf(label)] : [experiment],
+    `${experiment} did not run${label ? ` on ${label}` : ''}: ${reason}`,
+  );
+
+export const notApplicable = (experiment: string): Problem =>
+  gap('not-applicable', [experiment], `${experiment} applies to no workload: remove it from --only`);
+
+/** No workload has a pod, or the configuration describes an image that none has. */
+export function inputGaps(workloads: readonly Workload[], images: readonly ImageBehavior[]): Problem[] {
+  if (workloads.every(({ replicas }) => replicas === 0)) {
+    const problem = workloads[0] ? 'Every workload has 0 replicas' : 'The manifests contain no workload';
+    return [gap('no-workload', [], `${problem}: pass manifests that run pods, such as a Deployment`)];
+  }
+  const isUsed = (behavior: ImageBehavior): boolean =>
+    workloads.some((one) =>
+      containerFields(one).some(({ container }) => behaviorFor([behavior], one, container)),
+    );
+  return images.flatMap((behavior, index) => {
+    const message = `spec.images[${index}] of the Check matches no container: correct or remove "${behavior.image}"`;
+    return isUsed(behavior) ? [] : gap('unused-image', [behavior.image], message);
+  });
+}
