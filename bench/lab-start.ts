@@ -12,7 +12,7 @@ import { type Figure, quantile, scaled } from './figures.ts';
 const ROUNDS = 5;
 
 const START_LAB = `
-require(process.argv[1]).startLab({ nodes: 3 }).then((lab) => {
+require(process.argv[1]).startLab({ nodes: 3, accept: ['no-fault', 'no-check'] }).then((lab) => {
   console.log(performance.now());
   return lab.stop();
 });`;

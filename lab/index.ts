@@ -33,6 +33,7 @@ export type {
   SampleTools,
 } from './explore/options.ts';
 export type { Exploration, ExploreChart, ExploreFailure, ExplorePath } from './explore/result.ts';
+export { NoAnswerError } from './machines/testing/no-answer.ts';
 export { startLab } from './machines/testing/start-lab.ts';
 export type {
   InjectedFault,

@@ -15,13 +15,15 @@ test('JetStream loses acknowledged messages in a power cut, unless it syncs each
     images: [imageOf('nats:local', [server])],
     manifests: `${import.meta.dirname}/jetstream.yaml`,
     report: 'out/jetstream',
+    accept: ['writes:default'], // The loss that this test expects
   });
-  t.after(() => lab.stop());
+  const connections = [];
+  t.after(() => lab.stop().finally(() => Promise.all(connections.map((nc) => nc.close()))));
 
   async function publishTo(name) {
     const { host, port } = await lab.forward(`pod/${name}`, { port: 4222 });
     const nc = await connect({ servers: `${host}:${port}`, pingInterval: 2000, maxReconnectAttempts: -1 });
-    t.after(() => nc.close());
+    connections.push(nc);
     const manager = await jetstreamManager(nc);
     await manager.streams.add({ name: 'orders', subjects: ['orders.*'] });
     // A new stream is not on disk yet, and would be lost as a whole.

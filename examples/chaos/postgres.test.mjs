@@ -10,8 +10,10 @@ test('PostgreSQL loses committed rows in a power cut without fsync or synchronou
     images: [postgresImage()],
     manifests: `${import.meta.dirname}/postgres.yaml`,
     report: 'out/postgres',
+    accept: ['writes:fsync-off', 'writes:async-commit'], // The losses that this test expects
   });
-  t.after(() => lab.stop());
+  const pools = [];
+  t.after(() => lab.stop().finally(() => Promise.all(pools.map((db) => db.end()))));
 
   async function insertInto(name) {
     const { host, port } = await lab.forward(`pod/${name}`, { port: 5432 });
@@ -23,7 +25,7 @@ test('PostgreSQL loses committed rows in a power cut without fsync or synchronou
       query_timeout: 9000,
     });
     db.on('error', () => {}); // The pool replaces an idle connection that breaks.
-    t.after(() => db.end());
+    pools.push(db);
     await db.query('SET LOCAL synchronous_commit = on; CREATE TABLE orders (n int)');
     await lab.run({ type: 'exec', target: name, command: ['sync', '-f', '/data'] });
     const add = (n) => db.query('INSERT INTO orders VALUES ($1)', [n]);

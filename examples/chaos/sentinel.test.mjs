@@ -10,14 +10,16 @@ test('Redis Sentinel loses the writes of a primary that is cut off, unless clien
     images: [imageOf('redis:local', ['redis-server', 'redis-cli'])],
     manifests: `${import.meta.dirname}/sentinel.yaml`,
     report: 'out/sentinel',
+    accept: ['writes:plain'], // The loss that this test expects
   });
-  t.after(() => lab.stop());
+  const clients = [];
+  t.after(() => lab.stop().finally(() => clients.map((redis) => redis.disconnect())));
 
   async function connectTo(pod) {
     // The client is on its server's side of the partition.
     const { host, port } = await lab.forward(pod, { port: 6379, from: pod });
     const redis = new Redis({ host, port }).on('error', () => {});
-    t.after(() => redis.disconnect());
+    clients.push(redis);
     return redis;
   }
   function untilRole(target, role) {

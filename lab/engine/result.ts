@@ -103,7 +103,7 @@ export interface LoadMeasurement {
   readonly latency: readonly (Span & { readonly maxMs: number })[];
 }
 
-/** An `unanswered` run timed out, or threw an error that is no failed assertion. */
+/** An `unanswered` run timed out, or threw a network error or a `NoAnswerError`. */
 export type CheckOutcome = 'held' | 'broken' | 'unanswered';
 
 export interface CheckResult {

@@ -59,6 +59,9 @@ export function scenarioOutcome(parts: Parts, options: VerdictOptions): Outcome<
   const divergences = runs.flatMap(({ seed, divergence }): Problem[] =>
     divergence ? [{ type: 'nondeterminism', message: divergence.message, cases: [caseOf(seed)] }] : [],
   );
+  const gaps = [...(parts.gaps ?? []), ...merged(runs, 'gaps', caseOf)];
+  // A run can know more exactly why its fault hit nothing.
+  const isNew = ({ name }: RunProblem): boolean => !gaps.some((one) => one.name === name);
   const report = judge(
     {
       title,
@@ -66,7 +69,7 @@ export function scenarioOutcome(parts: Parts, options: VerdictOptions): Outcome<
       elapsedMs,
       cases: runs.map(({ seed }) => caseOf(seed)),
       findings: [...violations, ...divergences, ...merged(runs, 'findings', caseOf)],
-      gaps: [...(parts.gaps ?? []), ...merged(runs, 'gaps', caseOf), ...stepGaps(scenario, runs, world)],
+      gaps: [...gaps, ...stepGaps(scenario, runs, world).filter(isNew)],
       warnings: [
         ...parts.warnings,
         ...[...new Set(runs.flatMap(({ warnings }) => warnings))].slice(0, MAX_RUN_WARNINGS),

@@ -232,7 +232,11 @@ const SECTIONS: readonly Section[] = [
     ].map((name) => `lab/nats/options.ts ${name}`),
   },
   { title: 'testOperator', table: OPERATOR_OPTIONS, types: ['lab/operator/options.ts OperatorTestOptions'] },
-  { title: 'startLab', table: LAB_OPTIONS, types: ['lab/machines/testing/types.ts LabOptions'] },
+  {
+    title: 'startLab',
+    table: LAB_OPTIONS,
+    types: ['lab/machines/testing/types.ts LabOptions', 'lab/reports/verdict.ts VerdictOptions'],
+  },
   {
     title: 'lab.forward',
     table: LAB_FORWARD_OPTIONS,

@@ -16,7 +16,8 @@ const images = [imageOf('etcd:local', [ETCD, `${ETCD}ctl`])];
 let lab: Lab;
 
 beforeAll(async () => {
-  lab = await startLab({ nodes: 1, images, manifests: `${MANIFESTS}/etcd.yaml` });
+  // The tests have assertions of their own.
+  lab = await startLab({ nodes: 1, images, manifests: `${MANIFESTS}/etcd.yaml`, accept: ['no-check'] });
 });
 afterAll(() => lab?.stop());
 

@@ -11,7 +11,9 @@ const clients: Redis[] = [];
 let lab: Lab;
 
 beforeAll(async () => {
-  lab = await startLab({ nodes: 2, images, manifests: `${__dirname}/../support/chaos/redis.yaml` });
+  const manifests = `${__dirname}/../support/chaos/redis.yaml`;
+  // The tests have assertions of their own.
+  lab = await startLab({ nodes: 2, images, manifests, accept: ['no-check'] });
 });
 afterEach(() => {
   for (const client of clients.splice(0)) client.disconnect();

@@ -74,10 +74,11 @@ describe.each(RUNS)('run %i', (run) => {
   for (const [name, bug, reason] of BUGS) {
     test.concurrent(`${name}: the report fails ${bug}`, async () => {
       const { failure, report, junit } = await runService(name, 'buggy', run);
-      const { violation, steps } = report.failures[0]?.example ?? {};
-      expect(violation?.message ?? failure ?? 'passed').toMatch(reason);
-      expect(violation!.atMs).toBeGreaterThanOrEqual(steps![0]!.spans[0]!.startMs);
-      expect(report.passed).toBe(false);
+      const { violation, steps, findings } = report.failures[0]?.example ?? report.passingExample!;
+      const found = violation?.message ?? findings.flatMap((one) => [one.message, one.details]).join('\n');
+      expect(found || failure || 'passed').toMatch(reason);
+      expect(violation?.atMs ?? Number.POSITIVE_INFINITY).toBeGreaterThanOrEqual(steps[0]!.spans[0]!.startMs);
+      expect(report.verdict).toBe('failed');
       expect(junit).toContain('<failure');
       expect(failure).toBeDefined();
     });
@@ -86,7 +87,7 @@ describe.each(RUNS)('run %i', (run) => {
       const { failure, report, junit } = await runService(name, 'fixed', run);
       expect(failure).toBeUndefined();
       expect(report).toMatchObject({ passed: true, failures: [], warnings: [] });
-      expect(junit).not.toMatch(/<failure|<skipped/);
+      expect(junit).not.toMatch(/<failure|<error|<skipped/);
     });
   }
 });

@@ -115,6 +115,28 @@ test.each([
   expect(await leftovers(name)).toEqual([]);
 });
 
+test.each([
+  [
+    'node:test',
+    'forgot.js',
+    `import { test } from 'node:test';${IMPORTS}`,
+    '{ signal: t.signal }',
+    ['--test'],
+  ],
+  [
+    'Jest',
+    'forgot.test.cjs',
+    "const { startLab } = require('troupe/lab');",
+    '{}',
+    [`${MODULES}/jest/bin/jest.js`, '--forceExit', '--testTimeout=300000'],
+  ],
+])('a test that never stops its lab fails in %s', async (runner, file, imports, options, command) => {
+  const body = `async (${runner === 'Jest' ? '' : 't'}) => { await startLab({ nodes: 1, ...${options} }); }`;
+  writeFileSync(path(file), `${imports}\ntest('forgets', ${body});`);
+  await expect(node(...command, file)).rejects.toThrow('was stopped: await lab.stop()');
+  await until(() => labNames().length === 0);
+});
+
 test('a missing image fails the start with a report, and the lab is removed', async () => {
   const options = { nodes: 1, manifests: numberStore('db', 'n1', 'db:1'), report: 'failed' };
   await expect(node('--eval', `require('troupe/lab').startLab(${JSON.stringify(options)})`)).rejects.toThrow(

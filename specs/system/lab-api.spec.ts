@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import { ObjectIndex } from '../../lab/engine/objects.ts';
-import { type LabFault, type StartedLab, startLab, WritesError } from '../../lab/index.ts';
+import { type LabFault, NoAnswerError, type StartedLab, startLab, WritesError } from '../../lab/index.ts';
 import { readLab } from '../../lab/machines/lab.ts';
 import { Forwarder } from '../../lab/machines/testing/forwarder.ts';
 import { buildBusybox } from '../../lab/registry/images.ts';
@@ -24,15 +24,18 @@ const SECRET = {
   metadata: { name: 'db' },
   stringData: { password: PASSWORD },
 };
+/** The names of the steps that a test expects to fail. */
+const FAILING_STEPS = ['step:fails'];
 const work = mkdtempSync(join(tmpdir(), 'troupe-lab-api-'));
 const pod = (name: string) => ({ kind: 'Pod', name });
 /** A test that fails must not leave its faults to the next. */
 const injected: LabFault[] = [];
+const others: StartedLab[] = [];
 let lab: StartedLab;
 
 jest.setTimeout(300_000);
 afterEach(async () => {
-  jest.restoreAllMocks();
+  await Promise.allSettled(others.splice(0).map((other) => other.stop()));
   await Promise.allSettled(injected.splice(0).map((fault) => fault.heal()));
 });
 beforeAll(async () => {
@@ -45,7 +48,8 @@ beforeAll(async () => {
     ...numberStore('a', 'n1', 'store'),
     ...numberStore('b', 'n2', 'registry.example/team/store:2'),
   ];
-  lab = await startLab({ nodes: 2, images, manifests: [work, ...stores], report: join(work, 'out') });
+  const report = join(work, 'out');
+  lab = await startLab({ nodes: 2, images, manifests: [work, ...stores], report, accept: FAILING_STEPS });
   const inject = lab.inject.bind(lab);
   lab.inject = async (step) => {
     const fault = await inject(step);
@@ -143,11 +147,10 @@ test('a lost acknowledgement is not a hit', async () => {
 });
 
 test.each(['connection-refusal', 'network-loss'] as const)(
-  "the lab's own probes are traffic for a %s, but no hit",
+  "the lab's own probes are no hit for a %s",
   async (type) => {
     const fault = await lab.inject({ type, target: 'a', duration: '2s' });
-    await expect(fault.hit()).rejects.toThrow('affected only probes');
-    await fault.healed;
+    await expect(fault.hit()).rejects.toThrow('hit nothing');
   },
 );
 
@@ -217,7 +220,10 @@ test.each<[string, () => Promise<unknown>]>([
   ['target.name: Unsupported value: "n3"', () => lab.inject({ type: 'node-kill', target: 'n3' })],
   ['only troupe sim run supports watch-break', () => lab.inject({ type: 'watch-break' })],
   ['settle is not a fault', () => lab.inject({ type: 'settle' } as never)],
-  ['only 2 of its 3 pods', () => lab.run({ type: 'exec', target: {}, count: 3, command: ['true'] })],
+  [
+    'only 2 of its 3 pods',
+    () => lab.run({ type: 'exec', name: 'fails', target: {}, count: 3, command: ['true'] }),
+  ],
   ['is undefined', () => lab.inject({ type: 'pod-pause', target: undefined })],
   [
     'is undefined',
@@ -227,19 +233,16 @@ test.each<[string, () => Promise<unknown>]>([
   ['duration: set it', () => lab.run({ type: 'node-kill' })],
   [
     'exited with code 3: <redacted>',
-    () => lab.run({ type: 'exec', target: 'a', command: ['sh', '-c', `echo ${PASSWORD}; exit 3`] }),
+    () =>
+      lab.run({
+        type: 'exec',
+        name: 'fails',
+        target: 'a',
+        command: ['sh', '-c', `echo ${PASSWORD}; exit 3`],
+      }),
   ],
 ])('rejects with "%s"', async (message, call) => {
   await expect(call()).rejects.toThrow(message);
-});
-
-test.each<[string, StepSpec]>([
-  ['found only 2 of its 3 targets', { type: 'pod-pause', count: 3, duration: '1ms' }],
-  ['had no effect', { type: 'apply', objects: [SECRET] }],
-])('a step warns that it %s', async (message, step) => {
-  const emitWarning = jest.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  await lab.run(step);
-  expect(emitWarning.mock.calls).toEqual([[expect.stringContaining(message), { code: 'TROUPE_LAB' }]]);
 });
 
 test('data flows between the request for a power cut and the cut', async () => {
@@ -286,7 +289,9 @@ test('a power cut is silent on every side, and loses only the writes that were n
 
 test('stop ends a fault, writes the report without Secrets, and leaves nothing', async () => {
   await lab.inject({ type: 'node-pause', target: 'n2' });
-  await lab.stop();
+  await expect(lab.stop()).rejects.toThrow(
+    /^Found: add: \d+ of \d+ acknowledged writes lost.*select nothing/s,
+  );
   const read = (name: string) => readFileSync(join(work, 'out', name), 'utf8');
   const { violation, timeline } = (JSON.parse(read('report.json')) as Report).failures[0]!.example;
   expect(violation!.message).toMatch(/^add: \d+ of \d+ acknowledged writes lost/);
@@ -296,7 +301,6 @@ test('stop ends a fault, writes the report without Secrets, and leaves nothing',
   ]);
   expect(Object.fromEntries(hasLoss)).toEqual({ sync: false, add: true });
   expect(read('report.html')).toContain(violation!.message);
-  expect(read('report.html')).toContain('found only 2 of its 3 targets');
   expect(JSON.parse(read('history.json')).writes[0].history.slice(0, 2)).toMatchObject([
     { n: 1, outcome: 'unknown', error: 'denied: <redacted>' },
     { n: 2, outcome: 'acknowledged' },
@@ -313,7 +317,8 @@ test('a broken rule fails the report, which has the whole log of a deleted pod',
   const containers = [{ name: 'main', image: 'busybox', command: ['sh', '-c', script], env }];
   const talker = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'talker' }, spec: { containers } };
   const manifests = [SECRET, talker, ...numberStore('db', 'n1')];
-  await using other = await startLab({ nodes: 1, manifests, report, title: 'The <talker> stays' });
+  const other = await startLab({ nodes: 1, manifests, report, title: 'The <talker> stays' });
+  others.push(other);
   const db = await other.forward('service/db');
   const load = other.writes({
     add: (n) => askStore(db, `add load ${n}`),
@@ -326,12 +331,12 @@ test('a broken rule fails the report, which has the whole log of a deleted pod',
   await other.run({ type: 'pod-kill', target: 'talker', graceful: true });
   await other.check(
     'the talker is gone',
-    async () => ((await exists()) && Promise.reject(new Error('not yet'))) || true,
+    async () => ((await exists()) && Promise.reject(new NoAnswerError('not yet'))) || true,
   );
   await other.run({ type: 'pod-pause', target: 'db', duration: '2s' });
   await expect(load.check()).rejects.toThrow('maxOutageMs is 1000');
   await expect(check.stop()).rejects.toThrow('both pods exist: the check returned false');
-  await other.stop();
+  await expect(other.stop()).rejects.toThrow(/^Found: both pods exist.*maxOutageMs is 1000/s);
   const read = (name: string) => readFileSync(join(report, name), 'utf8');
   expect(read('logs/default_talker_main_0.log')).toMatch(
     /^ *-[\d.]+s hello\n *[\d.]+s bye <redacted>\n.*s 300\n$/s,
@@ -340,11 +345,17 @@ test('a broken rule fails the report, which has the whole log of a deleted pod',
   expect(read('junit.xml')).toContain('failures="1"');
 });
 
-test('a power cut of a node without pods gives a warning', async () => {
-  await using other = await startLab({ nodes: 2, manifests: numberStore('db', 'n2') });
-  const emitWarning = jest.spyOn(process, 'emitWarning').mockImplementation(() => {});
+test('a power cut of a node without pods, too few targets and a step without effect are gaps', async () => {
+  const other = await startLab({ nodes: 2, manifests: [SECRET, ...numberStore('db', 'n2')] });
+  others.push(other);
+  await other.run({ type: 'pod-pause', count: 2, duration: '1ms' });
+  await other.run({ type: 'apply', objects: [SECRET] });
   for (const target of ['n1', pod('db')]) await other.run({ type: 'node-kill', target, duration: '1ms' });
-  expect(emitWarning.mock.calls.map(([text]) => text)).toEqual([
-    expect.stringContaining('node-kill (steps[0]) hit only n1, which ran no pod'),
+  await other.check('the test ends', () => true);
+  const { report } = await other.stop().catch((error) => error);
+  expect(report.gaps).toEqual([
+    expect.stringContaining('node-kill (steps[2]) hit only n1, which ran no pod'),
+    expect.stringContaining('found only 1 of its 2 targets'),
+    expect.stringContaining('had no effect'),
   ]);
 });

@@ -1,4 +1,4 @@
-// The Kubernetes profile and `strict` on one node: a rollout loses requests, and only a crash fails the test.
+// The default options on one node: a rollout loses requests, and only a crash fails the test.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -41,7 +41,7 @@ let lab: StartedLab;
 
 jest.setTimeout(300_000);
 beforeAll(async () => {
-  lab = await startLab({ nodes: 1, profile: 'kubernetes', strict: true, manifests: MANIFESTS, report });
+  lab = await startLab({ nodes: 1, manifests: MANIFESTS, report });
 });
 afterAll(async () => {
   await lab?.stop().catch(() => {});
@@ -87,7 +87,7 @@ test("the lab's kills do not count towards the crash back-off", async () => {
   expect(items.filter(({ reason }) => reason === 'BackOff')).toEqual([]);
 });
 
-test('strict fails the test for a crash, and not for the exits that faults and a rollout caused', async () => {
+test('stop fails the test for a crash, and not for the exits that faults and a rollout caused', async () => {
   await lab.run({ type: 'node-kill', duration: '1s' });
   await restarted('app', 1);
   await lab.run({
@@ -96,13 +96,10 @@ test('strict fails the test for a crash, and not for the exits that faults and a
     command: ['sh', '-c', '(sleep 2; touch /tmp/crash) >/dev/null 2>&1 &'],
   });
   await restarted('app', 2);
-  const warning =
-    'Container main of Pod default/app has exited with code 3, which no fault caused\n  | lost <redacted>';
-  await expect(lab.stop()).rejects.toThrow(
-    `options.strict allows no warning, and the test has 1: ${warning}`,
-  );
-  const { passed, warnings } = JSON.parse(readFileSync(join(report, 'report.json'), 'utf8')) as Report;
-  expect({ passed, warnings }).toEqual({ passed: false, warnings: [warning] });
+  const finding = 'Container main of Pod default/app has exited with code 3, which no fault caused';
+  await expect(lab.stop()).rejects.toThrow(`Found: ${finding}\n  | lost <redacted>`);
+  const { verdict, findings } = JSON.parse(readFileSync(join(report, 'report.json'), 'utf8')) as Report;
+  expect({ verdict, findings }).toEqual({ verdict: 'failed', findings: [finding] });
 });
 
 test('the error of a failed setup has the end of the log', async () => {
@@ -113,9 +110,9 @@ test('the error of a failed setup has the end of the log', async () => {
   );
 });
 
-test("strict refuses a fault that has met only the lab's own requests", async () => {
+test("a fault that has met only the lab's own requests has hit nothing", async () => {
   const pod = { ...podOf('web', specOf(SERVER)), metadata: { name: 'web', labels } };
-  const own = await startLab({ nodes: 1, strict: true, manifests: [MANIFESTS[1]!, pod] });
+  const own = await startLab({ nodes: 1, manifests: [MANIFESTS[1]!, pod] });
   try {
     const fault = own.run({ type: 'network-loss', target: 'web', duration: '2s' });
     await expect(fault).rejects.toThrow('affected no packet');

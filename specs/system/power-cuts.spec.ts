@@ -74,6 +74,9 @@ class Run {
       nodes: count,
       images,
       manifests: DATABASE,
+      // The lab does not know of the cuts that halt a machine directly.
+      strict: false,
+      profile: 'troupe' as const,
       setupTimeoutMs: waitLimit(RECOVERY_MS).withinMs,
     };
     await using lab = await setUpLab(options, { count, startFirst: (plan) => this.#startFirst(plan) });
@@ -224,7 +227,10 @@ test('without synced writes, a cut loses acknowledged ones, and the member start
     members = new Members(plan, shared);
     await members.run('n1', [...members.up('n1'), '--no-sync-always', '--cluster', plan.cluster]);
   }
-  await using lab = await setUpLab({ nodes: 1 }, { count: 1, startFirst });
+  await using lab = await setUpLab(
+    { nodes: 1, profile: 'troupe', strict: false, accept: ['writes:objects of unsynced'] },
+    { count: 1, startFirst },
+  );
   const writes = writeObjects(lab, 'unsynced');
   await writes.acknowledged(20);
   await (await lab.inject({ type: 'node-kill', target: 'n1' })).heal();

@@ -35,6 +35,13 @@ export function endsWithin(
   });
 }
 
+/** `status 404` for a `Response` that is not `ok`, or a list that has one. */
+export function refusalIn(value: unknown): string | undefined {
+  const responses: Partial<Response>[] = [value].flat().map(Object);
+  const refused = responses.find(({ ok, status }) => ok === false && typeof status === 'number');
+  return refused && `status ${refused.status}`;
+}
+
 /** `fetch` names the reason only in the cause. */
 export function errorText(error: unknown): string {
   const texts = new Set([error, Object(error).cause].flatMap((one) => messageOf(one) ?? []));
@@ -43,5 +50,7 @@ export function errorText(error: unknown): string {
 
 function messageOf(error: unknown): string | undefined {
   const { message, code } = Object(error) as { message?: unknown; code?: unknown };
-  return [message, code, error].find((one): one is string => typeof one === 'string' && one !== '');
+  return [message, code, error, refusalIn(error)].find(
+    (one): one is string => typeof one === 'string' && one !== '',
+  );
 }

@@ -1,34 +1,44 @@
 // Runs a test's own rule, once or repeatedly.
 //
-// A run that fails an assertion or returns false or a message has broken the rule, even if it ends after its timeout.
-// Any other error, and a timeout, mean that the system cannot answer yet. A check holds only if a run has answered.
+// A timeout, a network error and a `NoAnswerError` mean that the system cannot answer yet. Any other error breaks the
+// rule, even after the run's timeout, and so do some results. A check holds only if a run has answered.
 import { AssertionError } from 'node:assert';
-import { stripVTControlCharacters } from 'node:util';
+import { stripVTControlCharacters, types } from 'node:util';
 import { poll } from '../../../messaging/retry.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { formatMs } from '../../engine/explanation.ts';
-import type { CheckOutcome, CheckResult, Violation } from '../../engine/result.ts';
-import { type CheckerContext, endsWithin, errorText, RETRY_MS } from './attempts.ts';
+import type { CheckOutcome, CheckResult, Span, Violation } from '../../engine/result.ts';
+import { type CheckerContext, endsWithin, errorText, RETRY_MS, refusalIn } from './attempts.ts';
 import { addToLane, type LaneSpan } from './lane-spans.ts';
+import { assertionIn, isNoAnswer } from './no-answer.ts';
 import { violationAt } from './test-steps.ts';
 import type { LabCheckOptions, LabRepeatedCheckOptions } from './types.ts';
 
 const TIMEOUT_MS = 5_000;
 const MAX_MESSAGE_LENGTH = 2_000;
-const MAX_CAUSES = 5;
+const MAX_ANSWERS = 100_000;
+const THROW_ADVICE = 'If this error means that the system cannot answer yet, throw a NoAnswerError.';
 /** The timeline has whole milliseconds, and must show whether a check started after a fault. */
 const START_DELAY_MS = 2;
 
+interface CheckFailure {
+  readonly error: Error;
+  readonly violation: Violation;
+  /** Otherwise no run has answered. */
+  readonly isBroken: boolean;
+}
+
 export class NamedCheck {
   readonly name: string;
-  /** Whether a call of the test has received the failure. */
-  isFailureSeen = false;
-  /** When the last run in which the rule held started. */
-  heldAtMs: number | undefined;
+  /** When the last run that answered started. */
+  answeredAtMs: number | undefined;
   readonly #rule: () => unknown;
   readonly #context: CheckerContext;
   readonly #startMs: number;
   readonly #spans: LaneSpan<CheckOutcome>[] = [];
+  /** The runs that answered. The oldest are thinned out. */
+  #answers: Span[] = [];
+  #isRepeated = false;
   #broken: { readonly error: Error; readonly sinceMs: number; readonly atMs: number } | undefined;
   #lastError: string | undefined;
   #isAnswering = true;
@@ -51,8 +61,9 @@ export class NamedCheck {
       const leftMs = Math.max(RETRY_MS, endsAt - clock.monotonic());
       // The rule may hang on a dead connection, or only be slow.
       if (!(await this.#run(Math.min(patienceMs, leftMs)))) patienceMs *= 2;
-      return this.#broken !== undefined || this.heldAtMs !== undefined;
+      return this.answeredAtMs !== undefined;
     });
+    signal.throwIfAborted();
     this.#endMs = this.#now();
     this.#throwFailure();
   }
@@ -60,6 +71,7 @@ export class NamedCheck {
   /** Runs the rule until the returned function is called, or the lab stops. */
   repeat({ intervalMs = 100, timeoutMs = TIMEOUT_MS }: LabRepeatedCheckOptions): () => Promise<void> {
     const { clock } = this.#context;
+    this.#isRepeated = true;
     const stopping = new AbortController();
     const signal = AbortSignal.any([stopping.signal, this.#context.signal]);
     const loop = async (): Promise<void> => {
@@ -80,19 +92,24 @@ export class NamedCheck {
     };
   }
 
-  /** Call it when the check has ended, or the lab has stopped. */
-  get failure(): { readonly error: Error; readonly violation: Violation } | undefined {
-    if (!this.#broken && this.heldAtMs !== undefined) return undefined;
+  /** Call it when the check has ended, or the lab has stopped. A single check that was broken off has none. */
+  get failure(): CheckFailure | undefined {
+    const isBrokenOff = !this.#isRepeated && this.#endMs === undefined;
+    if (!this.#broken && (this.answeredAtMs !== undefined || isBrokenOff)) return undefined;
     const { error, sinceMs, atMs } = this.#broken ?? this.#silence();
-    return { error, violation: { ...violationAt(atMs, this.name, this.name, error.message), sinceMs } };
+    const violation = { ...violationAt(atMs, this.name, this.name, error.message), sinceMs };
+    return { error, violation, isBroken: this.#broken !== undefined };
   }
 
-  /** A repeated check that has held says nothing about the time after its last answer. */
-  get warnings(): string[] {
-    if (this.#isAnswering || this.failure) return [];
-    return [
-      `${this.name}: the check has not answered since ${formatMs(this.heldAtMs!)}${this.#quoteError()}`,
-    ];
+  /** A repeated check that has answered says nothing about the time after its last answer. */
+  get hasFallenSilent(): boolean {
+    return !this.#isAnswering && this.answeredAtMs !== undefined;
+  }
+
+  /** True if a repeated check was under way in this period, and none of its runs started and answered within it. */
+  hasMissed({ startMs, endMs }: Span): boolean {
+    if (!this.#isRepeated || endMs <= this.#startMs || startMs >= (this.#endMs ?? this.#now())) return false;
+    return !this.#answers.some((run) => run.startMs >= startMs && run.endMs < endMs);
   }
 
   get result(): CheckResult {
@@ -111,29 +128,37 @@ export class NamedCheck {
       const endMs = this.#now();
       addToLane(this.#spans, { startMs, endMs, outcome });
       this.#isAnswering = outcome !== 'unanswered';
-      if (outcome === 'held') this.heldAtMs = startMs;
-      else if (outcome === 'unanswered') this.#lastError = errorText(error);
-      else this.#broken ??= { error: this.#brokenRule(error), sinceMs: startMs, atMs: endMs };
+      if (outcome === 'unanswered') this.#lastError = errorText(error);
+      else this.#noteAnswer({ startMs, endMs });
+      if (outcome === 'broken')
+        this.#broken ??= { error: this.#brokenRule(error), sinceMs: startMs, atMs: endMs };
     };
-    const ended = (async () => this.#rule())().then(
-      (value) => {
-        const isBroken = value === false || (typeof value === 'string' && value !== '');
-        note(isBroken ? 'broken' : 'held', isBroken && { message: `the check returned ${value}` });
-      },
-      (error: unknown) => {
-        const assertion = assertionIn(error);
-        note(assertion ? 'broken' : 'unanswered', assertion ?? error);
-      },
-    );
+    const noteError = (error: unknown): void => {
+      const assertion = assertionIn(error);
+      if (assertion) note('broken', assertion);
+      else if (isNoAnswer(error)) note('unanswered', error);
+      else note('broken', { message: `${errorText(error)}\n${THROW_ADVICE}`, stack: Object(error).stack });
+    };
+    const ended = (async () => this.#rule())().then((value) => {
+      if (types.isNativeError(value)) return noteError(value);
+      const wrong = wrongResult(value);
+      note(wrong ? 'broken' : 'held', { message: `the check returned ${wrong}` });
+    }, noteError);
     if (await endsWithin(this.#context, ended, timeoutMs)) return true;
     note('unanswered', `no reply within ${formatMs(timeoutMs)}`);
     isLate = true;
     return false;
   }
 
-  /** Keeps the message and the frames of the assertion. Test runners print its other fields, which can hold Secrets. */
-  #brokenRule(assertion: unknown): Error {
-    const { message, stack } = assertion as Partial<Error>;
+  #noteAnswer(run: Span): void {
+    this.answeredAtMs = Math.max(this.answeredAtMs ?? 0, run.startMs);
+    if (this.#answers.push(run) > MAX_ANSWERS)
+      this.#answers = this.#answers.filter((_, index) => index % 2 === 0);
+  }
+
+  /** Keeps the message and the frames of the error. Test runners print its other fields, which can hold Secrets. */
+  #brokenRule(thrown: unknown): Error {
+    const { message, stack } = thrown as Partial<Error>;
     const clean = (text = ''): string => this.#context.redactor()(stripVTControlCharacters(`${text}`));
     const error = new AssertionError({
       message: `${this.name}: ${clean(message).trim().slice(0, MAX_MESSAGE_LENGTH)}`,
@@ -152,9 +177,7 @@ export class NamedCheck {
 
   #throwFailure(): void {
     const { failure } = this;
-    if (!failure) return;
-    this.isFailureSeen = true;
-    throw failure.error;
+    if (failure) throw failure.error;
   }
 
   #quoteError(): string {
@@ -167,12 +190,8 @@ export class NamedCheck {
   }
 }
 
-/** Finds the error of node:assert, chai, Vitest, Jest or `writes.check`, also if a driver has wrapped it. */
-function assertionIn(error: unknown, depth = 0): object | undefined {
-  if (typeof error !== 'object' || error === null || depth > MAX_CAUSES) return undefined;
-  const { name, cause, errors } = error as Partial<AggregateError>;
-  const names = `${name} ${error.constructor?.name}`;
-  if (/AssertionError|JestExtendError|WritesError/.test(names) || 'matcherResult' in error) return error;
-  const inner = [cause, ...(Array.isArray(errors) ? errors : [])];
-  return inner.map((one) => assertionIn(one, depth + 1)).find(Boolean);
+/** Describes a result that breaks the rule. */
+function wrongResult(value: unknown): string | undefined {
+  if (typeof value === 'function') return 'a function, which it has not called';
+  return value === false || (typeof value === 'string' && value !== '') ? `${value}` : refusalIn(value);
 }

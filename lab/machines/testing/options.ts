@@ -2,6 +2,7 @@
 
 import { FORWARD_PORT } from '../../../client/forward/target.ts';
 import { arrayOf, fields, integer, mandatory, must, ofType, text } from '../../../schemas/options.ts';
+import { VERDICT_RULES } from '../../reports/verdict.ts';
 import { PROFILE_NAMES } from '../../scenarios/scenario.ts';
 import { MAX_LAB_HOSTS, MAX_LAB_NODES } from '../plan.ts';
 import type {
@@ -20,7 +21,7 @@ export const LAB_OPTIONS = fields<LabOptions>({
     [value].flat().every((one) => one && ['string', 'object'].includes(typeof one) && !(one instanceof URL)),
   ),
   profile: must(PROFILE_NAMES.join(' or '), (value) => PROFILE_NAMES.some((name) => name === value)),
-  strict: ofType('boolean'),
+  ...VERDICT_RULES,
   setupTimeoutMs: integer(1),
   report: text,
   title: text,

@@ -8,15 +8,17 @@ import type { JobWatch } from '../../engine/jobs.ts';
 import { Monitor } from '../../engine/monitor.ts';
 import type { Violation } from '../../engine/result.ts';
 import { ClusterState } from '../../engine/state.ts';
+import type { Report } from '../../reports/report.ts';
+import { type Outcome, passedResult } from '../../reports/test-error.ts';
 import type { Scenario } from '../../scenarios/scenario.ts';
 import type { StepSpec } from '../../scenarios/spec.ts';
 import type { LabPlan } from '../plan.ts';
 import type { EvidenceCollector } from '../scenario/evidence.ts';
-import { exitText } from '../scenario/exits.ts';
 import type { LeaseClient } from '../scenario/lease-client.ts';
 import type { MachineWorld } from '../scenario/machine-world.ts';
-import { followRollouts, onDrainedRollout } from '../scenario/rollouts.ts';
+import { followRollouts } from '../scenario/rollouts.ts';
 import type { CheckerContext } from './attempts.ts';
+import { guardExit } from './exit-guard.ts';
 import { Forwarder } from './forwarder.ts';
 import { NamedCheck } from './named-check.ts';
 import {
@@ -26,7 +28,7 @@ import {
   LAB_REPEATED_CHECK_OPTIONS,
   WRITES_OPTIONS,
 } from './options.ts';
-import { finalWarnings, type TestRecord, writeTestReport } from './test-report.ts';
+import { judgeTest } from './test-report.ts';
 import { TestSteps, violationAt } from './test-steps.ts';
 import type {
   InjectedFault,
@@ -70,7 +72,11 @@ export class RunningLab implements StartedLab {
   readonly #checkers: WriteChecker[] = [];
   readonly #checks: NamedCheck[] = [];
   readonly #violations: Violation[] = [];
-  #hasForwarded = false;
+  /** The names of the calls that are under way. */
+  readonly #calls: string[] = [];
+  readonly #endGuard: () => void;
+  /** The error of `stop` hides this one in a `finally`, so it becomes its cause. */
+  #lastError: unknown;
   #stopped: Promise<void> | undefined;
 
   constructor(parts: LabParts) {
@@ -101,27 +107,22 @@ export class RunningLab implements StartedLab {
     });
     this.#forwarder = new Forwarder({ plan, leases, objects: world.objects, clock });
     this.#rolloutEnds = followRollouts(world, state, elapsedMs);
-    onDrainedRollout(world.objects, scenario.cluster, (warning) => {
-      const hasLoad = this.#hasForwarded || this.#checkers.length + this.#checks.length > 0;
-      if (hasLoad && !warnings.includes(warning)) warnings.push(warning);
-    });
-    // A later call of `stop` gets the error, but the test may make none.
-    const stop = (): void => void this.stop().catch(({ message }: Error) => this.#steps.warn(message));
+    this.#endGuard = guardExit(plan.name);
+    // A later call of `stop` gets the error. If the test makes none, the guard fails its process.
+    const stop = (): void => void this.#judged().then(this.#endGuard, ({ message }: Error) => warn(message));
     options.signal?.addEventListener('abort', stop, { signal });
   }
 
-  async forward(target: string, options: LabForwardOptions = {}): Promise<LabForward> {
-    this.#running.signal.throwIfAborted();
-    this.#hasForwarded = true;
-    return this.#forwarder.listen(target, options);
+  forward(target: string, options: LabForwardOptions = {}): Promise<LabForward> {
+    return this.#call('lab.forward', () => this.#forwarder.listen(target, options));
   }
 
   inject(fault: StepSpec): Promise<InjectedFault> {
-    return this.#steps.inject(fault);
+    return this.#call('lab.inject', () => this.#steps.inject(fault));
   }
 
   run(step: StepSpec): Promise<void> {
-    return this.#steps.run(step);
+    return this.#call('lab.run', () => this.#steps.run(step));
   }
 
   writes(options: LoadOptions): Writes {
@@ -138,9 +139,11 @@ export class RunningLab implements StartedLab {
     return checker;
   }
 
-  async check(name: string, rule: () => unknown, options: LabCheckOptions = {}): Promise<void> {
-    checkArgument(LAB_CHECK_OPTIONS, options, 'check: options');
-    await this.#addCheck('check', name, rule).once(options);
+  check(name: string, rule: () => unknown, options: LabCheckOptions = {}): Promise<void> {
+    return this.#call('lab.check', () => {
+      checkArgument(LAB_CHECK_OPTIONS, options, 'check: options');
+      return this.#addCheck('check', name, rule).once(options);
+    });
   }
 
   keepChecking(name: string, rule: () => unknown, options: LabRepeatedCheckOptions = {}): LabRepeatedCheck {
@@ -157,9 +160,21 @@ export class RunningLab implements StartedLab {
     return check;
   }
 
+  async #call<Result>(name: string, call: () => Promise<Result>): Promise<Result> {
+    this.#running.signal.throwIfAborted();
+    this.#calls.push(name);
+    try {
+      return await call();
+    } catch (error) {
+      if (!this.#running.signal.aborted) this.#lastError = error;
+      throw error;
+    } finally {
+      this.#calls.splice(this.#calls.indexOf(name), 1);
+    }
+  }
+
   stop(): Promise<void> {
-    this.#stopped ??= this.#stop();
-    return this.#stopped;
+    return this.#judged().finally(this.#endGuard);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -167,69 +182,56 @@ export class RunningLab implements StartedLab {
   }
 
   /** The report then has the Events and logs that explain the failure. */
-  stopAfterFailedSetup(message: string): Promise<void> {
+  async stopAfterFailedSetup(message: string): Promise<void> {
     this.#violations.push(violationAt(0, 'setup', 'converges', message));
-    return this.stop();
+    this.#endGuard();
+    await this.#end();
   }
 
-  async #stop(): Promise<void> {
-    const { options, world, evidence, warnings, remove } = this.#parts;
+  #judged(): Promise<void> {
+    this.#stopped ??= this.#end().then((outcome) => {
+      for (const warning of passedResult(outcome, this.#lastError).warnings) warn(warning);
+    });
+    return this.#stopped;
+  }
+
+  async #end(): Promise<Outcome<Report>> {
+    const { options, world, evidence, jobs, warnings, remove } = this.#parts;
+    // A writer that is still running may be opening a port.
+    const unawaited = [...new Set(this.#calls)].filter((call) => call !== 'lab.forward');
     this.#running.abort(
       new TroupeError('UNAVAILABLE', 'the lab is stopped: await each call before the test stops it'),
     );
     try {
       this.#monitor.stop();
-      const broken = this.#checks.flatMap((one) => (one.isFailureSeen ? [] : (one.failure?.error ?? [])));
-      const unseen = [...broken, ...(await this.#steps.unseenErrors()), ...this.#checkJobs()];
-      warnings.unshift(...(await world.exits.describe()).map(exitText));
-      // An error of `stop` would hide that of a check which has failed.
-      const hasFailed =
-        this.#checkers.some(({ verdict }) => verdict?.error) || this.#checks.some((one) => one.isFailureSeen);
-      const thrown = hasFailed ? undefined : unseen.shift();
-      for (const error of unseen) this.#steps.warn((error as Error).message);
-      for (const warning of finalWarnings(this.#record(), options.strict)) this.#steps.warn(warning);
-      const refusal = options.strict && !hasFailed && !thrown ? this.#failByWarnings() : undefined;
-      if (options.report) await writeTestReport(options.report, evidence, this.#record());
-      if (thrown ?? refusal) throw thrown ?? refusal;
+      await this.#steps.allEnded();
+      const exits = await world.exits.describe();
+      const endMs = Math.round(this.#context.elapsedMs());
+      const failedJobs = jobs.failures.map(
+        (problem): Violation => ({ ...violationAt(endMs, 'jobs', 'jobs-succeed', ''), ...problem }),
+      );
+      const test = {
+        seed: this.#seed,
+        endMs,
+        steps: this.#steps,
+        checkers: this.#checkers,
+        checks: this.#checks,
+        unawaited,
+        rolloutEnds: this.#rolloutEnds,
+        timeline: this.#monitor.timeline,
+        violations: [...this.#violations, ...failedJobs],
+        exits,
+        jobGaps: jobs.gaps(),
+        warnings,
+      };
+      return await judgeTest(test, evidence, options);
     } finally {
       await this.#forwarder.close();
       await remove();
     }
   }
+}
 
-  /** A test that has failed already keeps its own failure. */
-  #failByWarnings(): TroupeError | undefined {
-    const warnings = this.#steps.emitted.map(this.#context.redactor());
-    if (warnings.length === 0 || this.#violations.length > 0) return undefined;
-    const message = `options.strict allows no warning, and the test has ${warnings.length}: ${warnings.join('\n')}`;
-    this.#violations.push(
-      violationAt(Math.round(this.#context.elapsedMs()), 'strict', 'no-warnings', message),
-    );
-    return new TroupeError('RUNTIME', message);
-  }
-
-  /** Adds the Jobs that did not succeed to the report, and returns an error for each that failed. */
-  #checkJobs(): TroupeError[] {
-    const { jobs, warnings } = this.#parts;
-    const atMs = Math.round(this.#context.elapsedMs());
-    if (jobs.failures.length === 0) warnings.push(...jobs.gaps().map(({ message }) => message));
-    for (const problem of jobs.failures)
-      this.#violations.push({ id: 'jobs', invariant: 'jobs-succeed', ...problem, sinceMs: atMs, atMs });
-    return jobs.failures.map(({ message }) => new TroupeError('RUNTIME', message));
-  }
-
-  #record(): TestRecord {
-    return {
-      seed: this.#seed,
-      endMs: Math.round(this.#context.elapsedMs()),
-      steps: this.#steps,
-      title: this.#parts.options.title,
-      checkers: this.#checkers,
-      checks: this.#checks,
-      rolloutEnds: this.#rolloutEnds,
-      timeline: this.#monitor.timeline,
-      violations: this.#violations,
-      warnings: this.#parts.warnings,
-    };
-  }
+function warn(warning: string): void {
+  process.emitWarning(warning, { code: 'TROUPE_LAB' });
 }

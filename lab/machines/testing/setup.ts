@@ -36,14 +36,14 @@ const DURATION = '168h';
 
 /** `exposed` is for Troupe's own specs. */
 export async function setUpLab(options: LabOptions, exposed?: ExposedMembers): Promise<StartedLab> {
-  const { nodes = 3, hosts = 1, profile, signal = new AbortController().signal } = options;
-  const inputs = await readLabInputs(options);
+  const { nodes = 3, hosts = 1, profile = 'kubernetes', signal = new AbortController().signal } = options;
   if (options.report) await prepareReportDirectory(options.report);
+  const inputs = await readLabInputs(options);
   signal.throwIfAborted();
   const clock = systemClock();
   const progress = progressOf(options);
   const scenario = parseScenario(
-    { cluster: { nodes, hosts, ...(profile && { profile }) }, duration: DURATION, invariants: [] },
+    { cluster: { nodes, hosts, profile }, duration: DURATION, invariants: [] },
     'startLab',
   );
   const { plan, leases } = await createTemporaryLab(
@@ -60,7 +60,6 @@ export async function setUpLab(options: LabOptions, exposed?: ExposedMembers): P
   try {
     await startMachines(plan, inputs.images, { clock, progress, signal, exposed });
     world = await MachineWorld.open(plan, leases, clock, signal);
-    // COMPAT(0.10.0): its tests pass with a fault that has met only the lab's probes.
     evidence = new EvidenceCollector(world, { keepsLogs: options.report !== undefined });
     if (!exposed) await labelNodes(world, scenario.cluster);
     const jobs = new JobWatch(world.objects, inputs.objects);

@@ -1,59 +1,36 @@
-// Presents a test as one run of a scenario, so that it gets the report of `troupe lab run`, and saves its writes.
-import { mkdir, writeFile } from 'node:fs/promises';
+// Presents a test as one run of a scenario, so that it gets the verdict and the report of `troupe lab run`.
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { explain } from '../../engine/explanation.ts';
-import type { CheckResult, RunResult, RunTimeline, Violation, WriteOutcome } from '../../engine/result.ts';
-import { isDisturbance, lastExecMs, uncheckedSteps } from '../../engine/unchecked.ts';
+import type { CheckResult, RunProblem, RunResult, Violation, WriteOutcome } from '../../engine/result.ts';
 import { singleRunOutcome } from '../../reports/build.ts';
 import { writeReport } from '../../reports/files.ts';
+import type { Report } from '../../reports/report.ts';
+import type { Outcome } from '../../reports/test-error.ts';
 import type { EvidenceCollector } from '../scenario/evidence.ts';
 import { addToLane, type LaneSpan } from './lane-spans.ts';
 import { hasFailed, measureLoad } from './load.ts';
 import type { NamedCheck } from './named-check.ts';
-import { type TestSteps, violationAt } from './test-steps.ts';
+import { gapsOf } from './test-gaps.ts';
+import type { TestRecord } from './test-record.ts';
+import { violationAt } from './test-steps.ts';
+import type { LabOptions } from './types.ts';
 import type { WriteChecker } from './write-checker.ts';
 
-const uncheckedText = (name: string): string => `${name}: the test has not finished a check()`;
-
-export interface TestRecord {
-  readonly seed: number;
-  readonly endMs: number;
-  readonly steps: Pick<TestSteps, 'scenario' | 'results' | 'warnings'>;
-  readonly title?: string;
-  readonly checkers: readonly WriteChecker[];
-  readonly checks: readonly NamedCheck[];
-  /** By workload, when its last rollout finished. */
-  readonly rolloutEnds: ReadonlyMap<string, number>;
-  readonly timeline: RunTimeline;
-  readonly violations: readonly Violation[];
-  readonly warnings: readonly string[];
-}
-
-export async function writeTestReport(
-  directory: string,
-  evidence: EvidenceCollector,
+/** With the option `report`, it also writes the files. */
+export async function judgeTest(
   test: TestRecord,
-): Promise<void> {
+  evidence: EvidenceCollector,
+  { report: directory, title, accept, strict }: LabOptions,
+): Promise<Outcome<Report>> {
   const { scenario } = test.steps;
-  const history = historyText(test.checkers);
-  const result = await evidence.addTo(resultOf(test), directory);
-  const outcome = singleRunOutcome(
-    result,
-    {
-      scenario,
-      title: test.title,
-      gaps: isUnchecked(test)
-        ? [{ type: 'no-check', message: 'nothing was checked after the last fault' }]
-        : [],
-      world: 'machines',
-      elapsedMs: test.endMs,
-      warnings: [],
-    },
-    {},
-  );
-  await mkdir(directory, { recursive: true });
+  const result = await evidence.addTo(resultOf(test, accept), directory);
+  const heading = { scenario, title, world: 'machines', elapsedMs: test.endMs, warnings: [] } as const;
+  const outcome = singleRunOutcome(result, heading, { accept, strict });
+  if (directory === undefined) return outcome;
   await writeReport(directory, outcome);
-  await writeFile(join(directory, 'history.json'), `${history}\n`);
+  await writeFile(join(directory, 'history.json'), `${historyText(test.checkers)}\n`);
+  return outcome;
 }
 
 function historyText(checkers: readonly WriteChecker[]): string {
@@ -61,10 +38,12 @@ function historyText(checkers: readonly WriteChecker[]): string {
   return JSON.stringify({ apiVersion: 'lab.troupe.dev/v1', kind: 'History', writes });
 }
 
-export function resultOf(test: TestRecord): RunResult {
+/** The earliest failure that is not accepted is the violation. It may have ended the test, which leaves no gaps. */
+export function resultOf(test: TestRecord, accept: readonly string[] = []): RunResult {
   const { seed, endMs, checkers, timeline } = test;
   const steps = test.steps.results(endMs);
-  const violation = violationOf(test);
+  const failures = failuresOf(test);
+  const violation = failures.find(({ name }) => name === undefined || !accept.includes(name));
   const writes = checkers.map((checker) => laneOf(checker, endMs));
   return {
     scenario: test.steps.scenario.name,
@@ -82,98 +61,39 @@ export function resultOf(test: TestRecord): RunResult {
             : violation,
         )
       : [],
-    findings: [],
-    gaps: [],
-    warnings: [
-      ...test.warnings,
-      ...test.steps.warnings,
-      ...(violation ? [] : [...gapsOfPass(test), ...silences(test)]),
-    ],
+    findings: [...failures.filter((one) => one !== violation).map(findingOf), ...test.exits],
+    gaps: [...test.steps.gaps, ...(violation ? [] : [...test.jobGaps, ...gapsOf(test)])],
+    warnings: [...test.warnings, ...test.steps.warnings],
   };
 }
 
-/** The earliest failed check comes first. Unchecked writes come last, because any failure ends a test early. */
-function violationOf({ checkers, checks, violations, endMs }: TestRecord): Violation | undefined {
-  const failedWrites = checkers.flatMap(({ name, verdict }): Violation[] => {
-    if (verdict?.error === undefined) return [];
-    const { exceededAtMs, atMs, sinceMs = atMs, error } = verdict;
-    const invariant = exceededAtMs === undefined ? 'acknowledged-writes' : 'request-limits';
-    return [{ ...violationAt(exceededAtMs ?? atMs, name, invariant, error), sinceMs }];
-  });
-  const failed = [...failedWrites, ...checks.flatMap(({ failure }) => failure?.violation ?? [])];
-  const unchecked = neverChecked(checkers).map(({ name }) =>
-    violationAt(endMs, name, 'acknowledged-writes', uncheckedText(name)),
+/** The earliest comes first. A check that could not be made has no name, so accepting a loss does not accept that. */
+function failuresOf({ checkers, checks, violations }: TestRecord): Violation[] {
+  const ofChecks = checks.flatMap(({ name, failure }) =>
+    failure ? { ...failure.violation, name: failure.isBroken ? `check:${name}` : undefined } : [],
   );
-  return [...failed.sort((left, right) => left.atMs - right.atMs), ...violations, ...unchecked][0];
+  return [...checkers.flatMap(failuresOfWrites), ...ofChecks, ...violations].sort(
+    (left, right) => left.atMs - right.atMs,
+  );
 }
 
-function neverChecked(checkers: readonly WriteChecker[]): WriteChecker[] {
-  return checkers.filter(({ hasRule, verdict }) => hasRule && !verdict);
+function failuresOfWrites({ name, verdict, interruptions }: WriteChecker): Violation[] {
+  const failures = interruptions
+    .filter(({ error }) => error !== verdict?.error)
+    .map(({ atMs, error, isOutage }) => ({
+      ...violationAt(atMs, name, 'acknowledged-writes', error),
+      name: isOutage ? `outage:${name}` : undefined,
+    }));
+  if (verdict?.error === undefined) return failures;
+  const { exceededAtMs, atMs, sinceMs = atMs, error, isAnomaly } = verdict;
+  const invariant = exceededAtMs === undefined ? 'acknowledged-writes' : 'request-limits';
+  const violation = violationAt(exceededAtMs ?? atMs, name, invariant, error);
+  return [...failures, { ...violation, sinceMs, name: isAnomaly ? `writes:${name}` : undefined }];
 }
 
-/** The limits of a load say nothing about the time after its last request. */
-function checkedUntilMs({ hasRule, isLoad, verdict, history, readAtMs }: WriteChecker): number {
-  if (!hasRule || !verdict) return Number.NEGATIVE_INFINITY;
-  return isLoad ? (history.at(-1)?.endMs ?? 0) : (readAtMs ?? verdict.atMs);
-}
-
-function lastCheckMs({ checkers, checks, steps, endMs }: TestRecord): number {
-  const times = [...checkers.map(checkedUntilMs), ...checks.flatMap(({ heldAtMs }) => heldAtMs ?? [])];
-  return times.reduce((left, right) => Math.max(left, right), lastExecMs(steps.results(endMs)));
-}
-
-export function isUnchecked(test: TestRecord): boolean {
-  const checkedAtMs = lastCheckMs(test);
-  return checkedAtMs < 0 || uncheckedSteps(test.steps.results(test.endMs), checkedAtMs).length > 0;
-}
-
-function gapsOfPass(test: TestRecord): string[] {
-  const steps = test.steps.results(test.endMs).filter(isDisturbance);
-  if (steps.length === 0) return ['the test has injected no fault'];
-  const checkedAtMs = lastCheckMs(test);
-  const unfollowed = uncheckedSteps(steps, checkedAtMs);
-  if (unfollowed.length > 0)
-    return unfollowed.map(({ type, stepId }) => `no check() or exec step ran after ${type} (${stepId})`);
-  const spans = steps.flatMap((step) => step.spans);
-  const hasMetFault = (checker: WriteChecker): boolean => {
-    const untilMs = checkedUntilMs(checker);
-    return spans.some((span) => span.startMs < untilMs && span.endMs > checker.startMs);
-  };
-  const unfinished = [...test.rolloutEnds].filter(([, endMs]) => endMs > checkedAtMs);
-  return [
-    ...unfinished.map(
-      ([label]) => `the rollout of ${label} had not finished at the last check: run a settle step before it`,
-    ),
-    ...test.checkers
-      .filter((checker) => checker.hasRule && !hasMetFault(checker))
-      .map(({ name }) => `${name}: no fault was in force between its first write and its last check()`),
-  ];
-}
-
-/** The checks that stopped answering, and the load that was never served. */
-function silences({ checkers, checks }: TestRecord): string[] {
-  const isUnserved = ({ hasRule, history }: WriteChecker): boolean =>
-    !hasRule && !history.some(({ outcome }) => outcome === 'acknowledged');
-  return [
-    ...checks.flatMap(({ warnings }) => warnings),
-    ...checkers.filter(isUnserved).map(({ name }) => `${name}: no request was acknowledged`),
-  ];
-}
-
-/** What a test that writes no report must still learn. Its steps have emitted their own warnings. */
-export function finalWarnings(test: TestRecord, isStrict = false): string[] {
-  const { checkers, checks, violations, warnings } = test;
-  const unchecked = neverChecked(checkers).map(({ name }) => uncheckedText(name));
-  // A test without checks has assertions of its own, but a strict one must fail on each warning of its report.
-  const hasChecks = checks.length > 0 || checkers.some(({ hasRule }) => hasRule);
-  const needsCheck = hasChecks || (isStrict && violations.length === 0);
-  const hasEndedEarly = unchecked.length > 0 || checks.some(({ failure }) => failure);
-  return [
-    ...warnings,
-    ...unchecked,
-    ...(needsCheck && !hasEndedEarly ? gapsOfPass(test) : []),
-    ...silences(test),
-  ];
+function findingOf({ invariant, message, name }: Violation): RunProblem {
+  const [first = '', ...details] = message.split('\n');
+  return { type: invariant, message: first, name, details };
 }
 
 /** Checks with the same name share a lane. */

@@ -11,10 +11,10 @@ import { convergenceProblem } from '../../engine/convergence.ts';
 import { checkReferences, invalidField } from '../../engine/input-errors.ts';
 import type { JobWatch } from '../../engine/jobs.ts';
 import { stepForKubernetes } from '../../engine/kubernetes-profile.ts';
-import { stepGaps } from '../../engine/no-effect.ts';
+import { stepGap } from '../../engine/no-effect.ts';
 import { labelOf, type ObjectIndex } from '../../engine/objects.ts';
 import { durationOf, isFault, planSchedule } from '../../engine/plan.ts';
-import type { StepResult, Violation } from '../../engine/result.ts';
+import type { RunProblem, StepResult, Violation } from '../../engine/result.ts';
 import { Scheduler } from '../../engine/scheduler.ts';
 import type { ClusterState } from '../../engine/state.ts';
 import { isTrafficFault } from '../../engine/targets.ts';
@@ -60,9 +60,7 @@ export function violationAt(atMs: number, id: string, invariant: string, message
 export class TestSteps {
   readonly #options: TestStepsOptions;
   readonly #started: StartedStep[] = [];
-  /** The injected faults whose end the test has not asked for. */
-  readonly #unwatched = new Set<StartedStep>();
-  readonly #warned = new Set<string>();
+  readonly #gaps: RunProblem[] = [];
   #count = 0;
 
   constructor(options: TestStepsOptions) {
@@ -77,9 +75,8 @@ export class TestSteps {
     return this.#started.flatMap(({ scheduler }) => [...scheduler.warnings]);
   }
 
-  /** The warnings that the test has been given so far. */
-  get emitted(): string[] {
-    return [...this.#warned];
+  get gaps(): RunProblem[] {
+    return [...this.#gaps, ...this.#started.flatMap(({ scheduler }) => scheduler.gaps)];
   }
 
   results(endMs: number): StepResult[] {
@@ -88,13 +85,11 @@ export class TestSteps {
 
   async inject(spec: unknown): Promise<InjectedFault> {
     const { world, signal } = this.#options;
-    const step = await this.#parse(spec, MACHINE_FAULTS);
-    if (!isFault(step)) throw invalidField(`${step.id}.type`, `${step.type} is not a fault: use lab.run`);
+    const step = await this.#admit(spec, requireFault, MACHINE_FAULTS);
     let onInjected = (): void => {};
     const injected = new Promise<void>((resolve) => (onInjected = resolve));
-    const started = this.#start(step, onInjected);
-    const { scheduler, phase, ended } = started;
-    const waitsForState = 'target' in step && step.target.state !== undefined;
+    const { scheduler, phase, ended } = this.#start(step, onInjected);
+    const waitsForState = isFault(step) && 'target' in step && step.target.state !== undefined;
     const limit = waitsForState ? world.clock.after(STATE_WAIT_MS, () => phase.abort()) : undefined;
     await Promise.race([injected, ended]).finally(() => limit?.cancel());
     const { spans, hits, hitCounts } = scheduler.results(0)[0]!;
@@ -105,57 +100,46 @@ export class TestSteps {
       signal.throwIfAborted();
       throw new TroupeError('NOT_FOUND', `${step.type} (${step.id}) found fewer targets than its count`);
     }
-    this.#warnOf(step, scheduler);
-    this.#unwatched.add(started);
-    const watch = (): Promise<void> => {
-      this.#unwatched.delete(started);
-      return ended;
-    };
     const named = spans.flatMap(({ target }) => target ?? []);
     return {
       targets: named.length > 0 ? named : Object.keys(hitCounts),
-      get healed() {
-        return watch();
-      },
+      healed: ended,
       hit: async () => {
         if (!countsPackets(step) || (await firstHit(() => world.hasHit(step.id), ended, world.clock))) return;
-        await watch();
+        await ended;
         const reason =
           'it affected only probes and packets without data. To let requests through, set port and direction';
         throw new TroupeError('NOT_FOUND', `${step.type} (${step.id}) ended without a hit: ${reason}`);
       },
       heal() {
         phase.abort();
-        return watch();
+        return ended;
       },
     };
   }
 
   async run(spec: unknown): Promise<void> {
-    const step = await this.#parse(spec);
-    for (const one of flattenSteps([step]).filter(isFault)) {
-      if (durationOf(one) === Number.POSITIVE_INFINITY)
-        throw invalidField(`${one.id}.duration`, 'set it, or use lab.inject and heal the fault yourself');
-      if ('target' in one && one.target.state !== undefined)
-        throw invalidField(`${one.id}.target.state`, 'use lab.inject to wait for a state');
-    }
+    const step = await this.#admit(spec, requireEnd);
     this.#options.jobs.follow(appliedObjects([step]));
     await this.#start(step).ended;
     this.#options.signal.throwIfAborted();
   }
 
-  /** Waits until all steps have ended, and resolves to the errors that no call of the test has received. */
-  async unseenErrors(): Promise<unknown[]> {
+  async allEnded(): Promise<void> {
     await Promise.allSettled(this.#started.map(({ ended }) => ended));
-    const outcomes = await Promise.allSettled([...this.#unwatched].map(({ ended }) => ended));
-    return outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : []));
   }
 
-  /** A test may write no report, and must still learn that a power cut has lost no data, for example. */
-  warn(warning: string): void {
-    if (this.#warned.has(warning)) return;
-    this.#warned.add(warning);
-    process.emitWarning(this.#options.redactor()(warning), { code: 'TROUPE_LAB' });
+  /** A step that is refused has not been tested, even if the test goes on. */
+  async #admit(spec: unknown, check: (step: Step) => void, suggested?: readonly string[]): Promise<Step> {
+    try {
+      const step = await this.#parse(spec, suggested);
+      check(step);
+      return step;
+    } catch (error) {
+      const [first, ...details] = (error as Error).message.split('\n');
+      this.#gaps.push({ type: 'invalid-step', message: `a step was refused: ${first}`, details });
+      throw error;
+    }
   }
 
   /** The error for an unknown type lists `suggested`, if it is given. */
@@ -218,26 +202,36 @@ export class TestSteps {
     scheduler.add(plan);
     const ended = scheduler.run(plan).then(() => {
       phase.abort();
-      if (errors.length > 0) throw errors[0];
-      requireHits(step, scheduler, world.objects);
-      this.#warnOf(step, scheduler);
+      if (errors.length > 0) {
+        const { id, name = id, type } = step;
+        const { message } = errors[0] as Error;
+        const violation = violationAt(Math.round(elapsedMs()), id, step.name ?? type, message);
+        onViolation({ ...violation, name: `step:${name}` });
+        throw errors[0];
+      }
+      const miss = missOf(step, scheduler, world.objects);
+      if (!miss) return;
+      this.#gaps.push(miss);
+      throw new TroupeError('NOT_FOUND', miss.message);
     });
-    ended.catch(({ message }: Error) =>
-      onViolation(violationAt(Math.round(elapsedMs()), step.id, step.name ?? step.type, message)),
-    );
+    // The report has the error, so a test need not await the end of an injected fault.
+    ended.catch(() => {});
     const started = { step, scheduler, phase, ended };
     this.#started.push(started);
     return started;
   }
+}
 
-  #warnOf(step: Step, scheduler: Scheduler): void {
-    const scenario = { ...this.#options.scenario, steps: [step] };
-    const steps = scheduler.results(0);
-    const warnings = [
-      ...scheduler.warnings,
-      ...[...scheduler.gaps, ...stepGaps(scenario, [{ steps }], 'machines')].map(({ message }) => message),
-    ];
-    for (const warning of warnings) this.warn(warning);
+function requireFault(step: Step): void {
+  if (!isFault(step)) throw invalidField(`${step.id}.type`, `${step.type} is not a fault: use lab.run`);
+}
+
+function requireEnd(step: Step): void {
+  for (const one of flattenSteps([step]).filter(isFault)) {
+    if (durationOf(one) === Number.POSITIVE_INFINITY)
+      throw invalidField(`${one.id}.duration`, 'set it, or use lab.inject and heal the fault yourself');
+    if ('target' in one && one.target.state !== undefined)
+      throw invalidField(`${one.id}.target.state`, 'use lab.inject to wait for a state');
   }
 }
 
@@ -264,16 +258,16 @@ function refuseUndefinedSides(spec: GivenStep, path: string, findings: Findings)
     refuseUndefinedSides(one, `${path}.steps[${index}]`, findings);
 }
 
-function requireHits(root: Step, scheduler: Scheduler, objects: ObjectIndex): void {
+function missOf(root: Step, scheduler: Scheduler, objects: ObjectIndex): RunProblem | undefined {
   const missed = scheduler.results(0).find((result) => result.isFault && result.hits === 0);
-  if (!missed) return;
+  if (!missed) return undefined;
   const step = flattenSteps([root]).find(({ id }) => id === missed.stepId)!;
-  const title = `${step.type} (${step.id})`;
-  const warning = [...scheduler.gaps.map(({ message }) => message), ...scheduler.warnings].find((text) =>
-    text.startsWith(title),
-  );
-  const reason = warning ? `it${warning.slice(title.length)}` : reasonOfMiss(step, missed, objects);
-  throw new TroupeError('NOT_FOUND', `${title} hit nothing: ${reason}`);
+  const remarks = [...scheduler.gaps.map(({ message }) => message), ...scheduler.warnings];
+  const [remark] = [step.id, step.name].flatMap((label) => {
+    const title = `${step.type} (${label})`;
+    return remarks.flatMap((text) => (text.startsWith(title) ? `it${text.slice(title.length)}` : []));
+  });
+  return stepGap('no-hit', step, `hit nothing: ${remark ?? reasonOfMiss(step, missed, objects)}`);
 }
 
 function reasonOfMiss(step: Step, { spans }: StepResult, objects: ObjectIndex): string {

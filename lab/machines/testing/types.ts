@@ -1,9 +1,10 @@
 // The public types of `startLab`.
 import type { Client } from '../../../client/index.ts';
+import type { VerdictOptions } from '../../reports/verdict.ts';
 import type { FaultType, ProfileName } from '../../scenarios/scenario.ts';
 import type { StepSpec } from '../../scenarios/spec.ts';
 
-export interface LabOptions {
+export interface LabOptions extends VerdictOptions {
   /** The lab has this many nodes, which are named n1, n2 and so on. Default: 3. */
   readonly nodes?: number;
   /** The lab has this many hosts, which are named h1, h2 and so on. Default: 1. */
@@ -19,12 +20,10 @@ export interface LabOptions {
    */
   readonly manifests?: string | object | readonly (string | object)[];
   /**
-   * With `kubernetes`, the nodes follow Kubernetes where Troupe is more forgiving, such as in a rollout. Default:
-   * `troupe`, with a warning for a rollout under load.
+   * With `kubernetes`, the nodes follow Kubernetes where Troupe is more forgiving, such as in a rollout. Choose
+   * `troupe` if you deploy on Troupe. Default: `kubernetes`.
    */
   readonly profile?: ProfileName;
-  /** Any warning fails the report and `stop`, such as an exit that no fault caused. Default: false. */
-  readonly strict?: boolean;
   /** The manifests have this long to settle. Default: 180,000. */
   readonly setupTimeoutMs?: number;
   /** The lab writes its report to this directory when it stops. Default: none. */
@@ -61,7 +60,10 @@ export interface Lab extends AsyncDisposable {
   run(step: StepSpec): Promise<void>;
   /** Starts writing the numbers 1, 2, 3 and so on. Errors: `BAD_REQUEST`. */
   writes(options: WritesOptions): Writes;
-  /** Removes the lab with all its data. Idempotent. */
+  /**
+   * Judges the test, and removes the lab with all its data. Idempotent. Errors: a `TestError` unless the verdict is a
+   * pass, even if the test has caught the failure.
+   */
   stop(): Promise<void>;
 }
 
@@ -72,8 +74,9 @@ export interface StartedLab extends Lab {
   /** Starts writing the numbers 1, 2, 3 and so on. Without `read`, it is only load. Errors: `BAD_REQUEST`. */
   writes(options: LoadOptions): Writes;
   /**
-   * Runs `rule` until it answers. A failed assertion, `false` or a message breaks the rule. Any other error, and a
-   * timeout, mean that the system cannot answer yet. Errors: an `AssertionError`, `TIMEOUT`, `BAD_REQUEST`.
+   * Runs `rule` until it answers. A timeout, a network error or a `NoAnswerError` means that the system cannot answer
+   * yet. Any other error breaks the rule, and so does the result `false`, a message or a `Response` that is not `ok`.
+   * Errors: an `AssertionError`, `TIMEOUT`, `BAD_REQUEST`.
    *
    * @example
    * await lab.check('no money is lost', async () => assert.equal(await bank.total(), 1000));
@@ -134,7 +137,7 @@ export interface LabRepeatedCheckOptions {
 export interface LabRepeatedCheck {
   /**
    * Waits for the run under way, and runs once more. Errors: an `AssertionError` if any run broke the rule, `TIMEOUT`
-   * if none answered. Without this call, `lab.stop` rejects with them.
+   * if none answered.
    */
   stop(): Promise<void>;
 }
@@ -147,7 +150,10 @@ export interface WritesOptions extends LoadOptions {
 }
 
 export interface LoadOptions {
-  /** Stores one number, or sends one request. It is acknowledged when the promise resolves. */
+  /**
+   * Stores one number, or sends one request. It is acknowledged when the promise resolves, unless the result is `false`
+   * or a `Response` that is not `ok`.
+   */
   readonly add: (n: number) => PromiseLike<unknown>;
   /** Returns all stored numbers in any order. They may be decimal strings or bigints. Default: none. */
   readonly read?: () => StoredNumbers | PromiseLike<StoredNumbers>;

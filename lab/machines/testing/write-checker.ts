@@ -1,14 +1,14 @@
 // Writes numbers through a test's own driver, and checks them with a final read and the test's limits.
 //
-// If the promise of a write resolved before a read started, that read must return its number. This also holds for a
-// promise that resolved after its writer had stopped waiting. Every other write is unknown, and may be present or
+// If a write was acknowledged before a read started, that read must return its number. This also holds for an
+// acknowledgement after the writer had stopped waiting. Every other write is unknown, and may be present or
 // absent. No number is sent twice, so none may be read twice.
 import { retry } from '../../../messaging/retry.ts';
 import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { checkArgument, integer } from '../../../schemas/options.ts';
 import { formatMs } from '../../engine/explanation.ts';
-import { type CheckerContext, endsWithin, errorText, RETRY_MS } from './attempts.ts';
+import { type CheckerContext, endsWithin, errorText, RETRY_MS, refusalIn } from './attempts.ts';
 import { breachesOf, measureLoad, outagesOf } from './load.ts';
 import type { LoadOptions, WriteRecord, Writes, WritesResult } from './types.ts';
 import { compareWrites, describeAnomalies, WritesError } from './write-comparison.ts';
@@ -20,10 +20,18 @@ export interface CheckRecord {
   readonly atMs: number;
   readonly result?: WritesResult;
   readonly error?: string;
+  /** The error is about what the system did, and not that the check could not be made. */
+  readonly isAnomaly?: boolean;
   /** When the first wrong write was sent, or the first exceeded limit began to count. */
   readonly sinceMs?: number;
   /** When a limit was exceeded. */
   readonly exceededAtMs?: number;
+}
+
+interface Interruption {
+  readonly atMs: number;
+  readonly error: string;
+  readonly isOutage: boolean;
 }
 
 /** A mistake in `add` or `read`, which is not retried. */
@@ -40,6 +48,8 @@ export class WriteChecker implements Writes {
   verdict: CheckRecord | undefined;
   /** When the last read that succeeded had started. */
   readAtMs: number | undefined;
+  /** Why `acknowledged` has timed out, or writing has ended early. */
+  readonly interruptions: Interruption[] = [];
   /** It has no `read`. */
   readonly isLoad: boolean;
   /** It has a `read` or a limit, which `check` must apply. */
@@ -54,6 +64,7 @@ export class WriteChecker implements Writes {
   readonly #writers: Promise<unknown>;
   #failure: TroupeError | undefined;
   #hasRecovered = false;
+  #openChecks = 0;
 
   constructor(name: string, options: LoadOptions, context: CheckerContext) {
     this.name = name;
@@ -73,6 +84,11 @@ export class WriteChecker implements Writes {
     return this.#records.map((record) =>
       record.error ? { ...record, error: redact(record.error) } : record,
     );
+  }
+
+  /** True if a call of `check` is under way, or was when the lab stopped. */
+  get isChecking(): boolean {
+    return this.#openChecks > 0;
   }
 
   async acknowledged(count: number): Promise<void> {
@@ -99,10 +115,9 @@ export class WriteChecker implements Writes {
     if (seen >= count) return;
     const progress = `${this.name}: ${seen} of ${count} writes were acknowledged`;
     if (signal.aborted) throw new TroupeError('UNAVAILABLE', `${progress} before writing stopped`);
-    throw new TroupeError(
-      'TIMEOUT',
-      `${progress}, and none for ${formatMs(this.#waitMs)}${this.#lastError()}`,
-    );
+    const error = `${progress}, and none for ${formatMs(this.#waitMs)}${this.#lastError()}`;
+    this.interruptions.push({ atMs: this.#now(), error, isOutage: true });
+    throw new TroupeError('TIMEOUT', error);
   }
 
   async stop(): Promise<void> {
@@ -113,9 +128,15 @@ export class WriteChecker implements Writes {
   async check(): Promise<WritesResult> {
     let result: WritesResult | undefined;
     let times: Pick<CheckRecord, 'sinceMs' | 'exceededAtMs'> = {};
-    const record = (error?: string): void => {
-      if (this.verdict?.error === undefined) this.verdict = { atMs: this.#now(), result, error, ...times };
+    const record = (error?: Error): void => {
+      // The end of the lab breaks off a check.
+      if (this.#context.signal.aborted) return;
+      this.#openChecks -= 1;
+      if (this.verdict?.error !== undefined) return;
+      const isAnomaly = error instanceof WritesError || undefined;
+      this.verdict = { atMs: this.#now(), result, error: error?.message, isAnomaly, ...times };
     };
+    this.#openChecks += 1;
     try {
       if (this.#options.maxOutageMs !== undefined) await this.#awaitRecovery(this.#options.maxOutageMs);
       await this.stop();
@@ -135,7 +156,7 @@ export class WriteChecker implements Writes {
       record();
       return result;
     } catch (error) {
-      record((error as Error).message);
+      record(error as Error);
       throw error;
     }
   }
@@ -196,7 +217,9 @@ export class WriteChecker implements Writes {
       const pending = this.#options.add(n);
       if (typeof pending?.then !== 'function')
         return this.#fail('add must return a promise that resolves when the write is acknowledged');
-      await pending;
+      const reply = await pending;
+      const error = reply === false ? 'add resolved to false' : refusalIn(reply);
+      if (error) return end({ error });
       end({ outcome: 'acknowledged' });
       for (const listener of this.#listeners) listener(n);
     };
@@ -256,7 +279,9 @@ export class WriteChecker implements Writes {
   }
 
   #fail(reason: string): void {
-    this.#failure ??= new CallbackError(`${this.name}: ${reason}`);
+    if (this.#failure) return;
+    this.#failure = new CallbackError(`${this.name}: ${reason}`);
+    this.interruptions.push({ atMs: this.#now(), error: this.#failure.message, isOutage: false });
     this.#writing.abort();
   }
 

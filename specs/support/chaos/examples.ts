@@ -24,8 +24,9 @@ export async function runExample(name: string, clients: string) {
 /** `lanes` has each writer's outcomes in their order. It omits unknown writes, which a busy computer can cause. */
 export function readReport(directory: string) {
   const html = readFileSync(`${directory}/report.html`, 'utf8');
-  const { steps, timeline }: RunResult = JSON.parse(readFileSync(`${directory}/report.json`, 'utf8'))
-    .failures[0].example;
+  const { steps, timeline }: RunResult = JSON.parse(
+    readFileSync(`${directory}/report.json`, 'utf8'),
+  ).passingExample;
   const lanes: Record<string, string[]> = {};
   for (const { name, spans } of timeline.writes!) {
     const known = spans.map(({ outcome }) => outcome).filter((outcome) => outcome !== 'unknown');

@@ -1,15 +1,16 @@
 import { test } from 'node:test';
-import { startLab } from 'troupe/lab';
+import { NoAnswerError, startLab } from 'troupe/lab';
 import { imageOf, postgresImage } from './image.mjs';
 
 test('a lost reply of the database charges nobody twice', async (t) => {
   const images = [imageOf('app:local', [process.execPath], { app: 'dist' }), postgresImage()];
   const options = { images, manifests: ['chaos/app.yaml', 'chaos/db.yaml'], report: 'out/charge' };
-  const lab = await startLab({ ...options, title: t.name, nodes: 1, profile: 'kubernetes', strict: true });
+  const lab = await startLab({ ...options, title: t.name, nodes: 1 });
   t.after(() => lab.stop());
   const { host, port } = await lab.forward('service/app');
   async function call(method, path) {
     const response = await fetch(`http://${host}:${port}${path}`, { method });
+    if (response.status === 503) throw new NoAnswerError('status 503');
     if (!response.ok) throw new Error(`status ${response.status}`);
     return response.json();
   }

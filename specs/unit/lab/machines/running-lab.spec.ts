@@ -4,86 +4,45 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
-import { JobWatch } from '../../../../lab/engine/jobs.ts';
-import { ObjectIndex } from '../../../../lab/engine/objects.ts';
-import { RunningLab } from '../../../../lab/machines/testing/running-lab.ts';
-import { parseScenario } from '../../../../lab/scenarios/parse.ts';
-import { ManualClock } from '../../../../messaging/memory/index.ts';
+import type { ManualClock } from '../../../../messaging/memory/index.ts';
 import { BUILT_IN } from '../../../../schemas/kinds.ts';
+import { machinelessLab, objectOf } from '../../../support/machineless-lab.ts';
 
-const redactor = () => (text: string) => text.replaceAll('hunter22', '<redacted>');
-const refuse = () => Promise.reject(new Error('refused'));
+const refuse = () => Promise.reject(Object.assign(new Error('refused'), { code: 'ECONNREFUSED' }));
 
-function objectOf(kind: string, name: string, ...conditions: string[]) {
-  const metadata = { namespace: 'default', name, uid: name };
-  const status = { conditions: conditions.map((type) => ({ type, status: 'True', reason: 'Reason' })) };
-  return { apiVersion: 'v1', kind, metadata, spec: { containers: [] }, status };
-}
-
-/** The manifests have the Jobs `a` and `b`. */
-function start(options = {}, exits: string[] = []) {
-  const clock = new ManualClock();
-  const objects = new ObjectIndex();
-  const emitWarning = jest.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  const lab = new RunningLab({
-    plan: { machines: [] },
-    world: {
-      clock,
-      objects,
-      client: {},
-      hosts: ['h1'],
-      containers: () => [],
-      onChange: () => () => {},
-      exits: { describe: () => exits.map((message) => ({ message, details: [] })) },
-    },
-    evidence: { markStart() {}, redactor, addTo: async (result: unknown) => result },
-    jobs: new JobWatch(objects, [objectOf('Job', 'a'), objectOf('Job', 'b')]),
-    scenario: parseScenario({ cluster: { nodes: 2 }, duration: '1h', invariants: [] }, 'test'),
-    options,
-    warnings: [],
-    async remove() {},
-  } as never);
-  const set = (kind: string, name: string, ...conditions: string[]) =>
-    objects.set({ key: name, object: objectOf(kind, name, ...conditions) });
-  return { clock, objects, lab, set, warnings: () => emitWarning.mock.calls.map(([text]) => text) };
-}
+/** Most of these tests have no fault and no check. */
+const start: typeof machinelessLab = (options, exits) =>
+  machinelessLab({ accept: ['no-fault', 'no-check'], ...options }, exits);
 
 afterEach(() => jest.restoreAllMocks());
 
-test('a Job that is deleted before it has finished gives a warning', async () => {
-  const { objects, lab, set, warnings } = start();
+test('a Job that is deleted before it has finished was not tested', async () => {
+  const { objects, lab, set } = start();
   set('Job', 'a');
   set('Job', 'b');
   set('Job', 'b', 'Complete');
   for (const name of ['a', 'b']) objects.delete(name);
-  await lab.stop();
-  expect(warnings()).toEqual(['Job default/a did not finish, so its result is unknown']);
+  await expect(lab.stop()).rejects.toMatchObject({
+    report: { verdict: 'untested', gaps: [expect.stringContaining('Job default/a did not finish')] },
+  });
 });
 
-test('a crash is a warning, and fails a strict test', async () => {
-  const { lab, warnings } = start({}, ['app has exited']);
+test('a crash fails the test, unless the test accepts it or is not strict', async () => {
+  const exits = [{ type: 'exit', name: 'exit:default/app', message: 'app has exited', needsStrict: true }];
+  await expect(start({}, exits).lab.stop()).rejects.toThrow(/^Found: app has exited.*^FAIL /ms);
+  await start({ accept: ['no-fault', 'no-check', 'exit:default/app'] }, exits).lab.stop();
+  const { lab, warnings } = start({ strict: false }, exits);
   await lab.stop();
   expect(warnings()).toEqual(['app has exited']);
-  await expect(start({ strict: true }, ['app has exited']).lab.stop()).rejects.toThrow(
-    'options.strict allows no warning, and the test has 2: app has exited',
-  );
 });
 
-test('stop rejects with the first failure, and warns of the others', async () => {
-  const { lab, set, warnings } = start();
-  for (const name of ['a', 'b']) set('Job', name, 'Failed');
-  await expect(lab.stop()).rejects.toThrow('Job default/a failed');
-  expect(warnings()).toEqual(['Job default/b failed: Reason']);
-});
-
-test('a test that expects a check to fail still learns that a Job has failed', async () => {
-  const { clock, lab, set, warnings } = start();
+test('stop rejects with every failure, and the earliest comes first', async () => {
+  const { clock, lab, set } = start();
   const writes = lab.writes({ add: async () => {}, read: () => [] });
   await clock.until(writes.acknowledged(1));
   await expect(clock.until(writes.check())).rejects.toThrow('lost');
-  set('Job', 'a', 'Failed');
-  await lab.stop();
-  expect(warnings()).toContain('Job default/a failed: Reason');
+  for (const name of ['a', 'b']) set('Job', name, 'Failed');
+  await expect(lab.stop()).rejects.toThrow(/^Found: writes: .* lost.*default\/a failed.*default\/b failed/s);
 });
 
 test.each<[object, RegExp]>([
@@ -94,7 +53,7 @@ test.each<[object, RegExp]>([
   const { clock, lab, set } = start();
   set('Pod', 'db-0');
   await expect(clock.until(lab.inject(fault as never))).rejects.toThrow(message);
-  await lab.stop();
+  await expect(lab.stop()).rejects.toThrow('Not tested: ');
 });
 
 describe('a named check', () => {
@@ -108,6 +67,7 @@ describe('a named check', () => {
     ['a promise in Jest', () => expect(Promise.resolve('<b>')).rejects.toThrow()],
     ['chai', () => Promise.reject({ name: 'AssertionError', message: 'expected <b>' })],
     ['a wrapped assertion', () => Promise.any([(async () => assert.fail('<b>'))()])],
+    ['any other error', () => Promise.reject(new Error('<b>hunter22'))],
     ['false', async () => false],
     ['a message', async () => 'the total is <b>'],
     ['a custom matcher of Vitest', () => Promise.reject(new (class JestExtendError extends Error {})('<b>'))],
@@ -119,7 +79,7 @@ describe('a named check', () => {
       expect([error.name, error.message]).toEqual(['AssertionError', expect.stringMatching(/^<b>total: /)]);
       expect(clock.monotonic()).toBeLessThan(100);
       await clock.until(lab.check('<b>total', () => true));
-      await lab.stop();
+      const stopped = await lab.stop().catch((one) => one);
       const { passed, failures } = JSON.parse(read('report.json'));
       expect([passed, failures[0].example.timeline.checks]).toMatchObject([
         false,
@@ -127,7 +87,7 @@ describe('a named check', () => {
       ]);
       expect(read('junit.xml')).toMatch(/name="&#60;b&#62;bank".*failures="1".*type="&#60;b&#62;total"/s);
       expect(read('report.html') + read('junit.xml')).not.toMatch(/<b>|hunter22/);
-      expect(inspect(error) + read('report.json')).not.toContain('hunter22');
+      expect(inspect([error, stopped]) + read('report.json')).not.toContain('hunter22');
     },
   );
 
@@ -139,7 +99,7 @@ describe('a named check', () => {
       code: 'TIMEOUT',
       message: expect.stringMatching(/^down: the check did not answer within 1.*; last error: refused$/),
     });
-    await lab.stop();
+    await expect(lab.stop()).rejects.toThrow('Found: down: the check did not answer');
     expect(JSON.parse(read('report.json')).seeds[0].violation.id).toBe('down');
   });
 
@@ -147,34 +107,35 @@ describe('a named check', () => {
     ['is broken once', (run) => run !== 3, 'rule: the check returned false'],
     ['is broken after its timeout', (run, clock) => run !== 3 || clock.sleep(900).then(() => false), 'false'],
     ['never answers', () => new Promise(() => {}), 'last error: no reply within 0.2s'],
-  ])('that %s during its repeats fails its own stop, or else that of the lab', async (_, rule, message) => {
+  ])('that %s during its repeats fails its own stop, and that of the lab', async (_, rule, message) => {
     for (const isStopped of [true, false]) {
       const { clock, lab } = start();
       let runs = 0;
       const check = lab.keepChecking('rule', () => rule(++runs, clock), { timeoutMs: 200 });
       await clock.advance(3_000);
       await expect(clock.until((isStopped ? check : lab).stop())).rejects.toThrow(message);
-      if (isStopped) await lab.stop();
+      await expect(lab.stop()).rejects.toThrow(message);
       expect(clock.armed).toBe(0);
     }
   });
 
-  test('that stops answering gives a warning', async () => {
-    const { clock, lab, warnings } = start();
+  test('that stops answering has not tested the rest', async () => {
+    const { clock, lab } = start();
     lab.keepChecking('rule', () => clock.monotonic() < 550 || refuse());
     await clock.advance(1_000);
-    await lab.stop();
-    expect(warnings()).toContain('rule: the check has not answered since 0.502s; last error: refused');
+    await expect(lab.stop()).rejects.toThrow(
+      /Not tested: rule: the check has not answered since 0.502s.*\n {2}last error: refused/,
+    );
   });
 
   test('that is stopped after a run without an answer runs once more', async () => {
-    const { clock, lab, warnings } = start();
+    const { clock, lab } = start();
     let runs = 0;
     const check = lab.keepChecking('rule', () => ++runs !== 2 || clock.sleep(1_000).then(refuse));
     await clock.advance(500);
     await clock.until(check.stop());
     await lab.stop();
-    expect([runs, warnings()]).toEqual([3, ['the test has injected no fault']]);
+    expect(runs).toBe(3);
   });
 
   test('that is stopped during a slow run starts one more', async () => {
@@ -190,8 +151,8 @@ describe('a named check', () => {
   });
 
   /** A request to the API takes 100 ms. */
-  async function runInOrder(order: readonly string[], strict: boolean) {
-    const { clock, objects, lab, set, warnings } = start({ report, strict });
+  async function runInOrder(order: readonly string[], strict?: boolean) {
+    const { clock, objects, lab, set, warnings } = machinelessLab({ report, strict });
     const setWeb = (image: string, updatedReplicas: number) => {
       const spec = { replicas: 1, template: { spec: { containers: [{ image }] } } };
       const status = { replicas: 1, readyReplicas: 1, updatedReplicas };
@@ -229,28 +190,28 @@ describe('a named check', () => {
   }
 
   test.each([
-    [['check', 'fault'], 'UNCHECKED'],
-    [['fault', 'load'], 'UNCHECKED'],
-    [['fault+check'], 'UNCHECKED'],
-    [['fault+exec'], 'UNCHECKED'],
-    [['fault+read'], 'UNCHECKED'],
-    [['check', 'rollout', 'finish'], 'UNCHECKED'],
-    [[], 'UNCHECKED'],
-    [['check'], 'PASS with warnings'],
-    [['rollout', 'check'], 'PASS with warnings'],
-    [['rollout', 'check', 'finish'], 'PASS with warnings'],
+    [['check', 'fault'], 'UNTESTED'],
+    [['fault', 'load'], 'UNTESTED'],
+    [['fault+check'], 'UNTESTED'],
+    [['fault+exec'], 'UNTESTED'],
+    [['fault+read'], 'UNTESTED'],
+    [['check', 'rollout', 'finish'], 'UNTESTED'],
+    [[], 'UNTESTED'],
+    [['check'], 'UNTESTED'],
+    [['rollout', 'check'], 'UNTESTED'],
+    [['rollout', 'check', 'finish'], 'UNTESTED'],
     [['rollout', 'finish', 'check'], 'PASS'],
     [['fault', 'check'], 'PASS'],
     [['fault', 'exec'], 'PASS'],
-  ])('in the order %j gives the headline %s, and strict allows only PASS', async (order, word) => {
+  ])('in the order %j gives the headline %s, unless the test is not strict', async (order, word) => {
+    expect(await runInOrder(order)).toMatchObject({ isRejected: word !== 'PASS' });
+    expect(read('report.html')).toContain(`<title>${word} `);
+    expect(read('junit.xml').includes('<error')).toBe(word !== 'PASS');
     expect(await runInOrder(order, false)).toMatchObject({ isRejected: false });
-    expect(read('report.html')).toContain(`>${word}</span></h1>`);
     expect(JSON.parse(read('report.json')).passed).toBe(true);
-    expect(await runInOrder(order, true)).toMatchObject({ isRejected: word !== 'PASS' });
-    expect(read('junit.xml').includes('<failure')).toBe(word !== 'PASS');
   });
 
-  test('that is the last before a rollout has finished gives a warning that names settle', async () => {
+  test('that is the last before a rollout has finished is told to settle', async () => {
     expect((await runInOrder(['rollout', 'check'], false)).warnings).toEqual([
       expect.stringMatching(/^the rollout of Deployment default\/web had not finished.*settle/),
     ]);

@@ -1,7 +1,8 @@
 // The checker of `lab.writes`, against stores that lose, repeat and invent numbers, and drivers that fail or hang.
 import { inspect } from 'node:util';
 import fc from 'fast-check';
-import { finalWarnings, resultOf } from '../../../../lab/machines/testing/test-report.ts';
+import { gapsOf } from '../../../../lab/machines/testing/test-gaps.ts';
+import { resultOf } from '../../../../lab/machines/testing/test-report.ts';
 import type { WritesOptions } from '../../../../lab/machines/testing/types.ts';
 import { WriteChecker } from '../../../../lab/machines/testing/write-checker.ts';
 import { WritesError } from '../../../../lab/machines/testing/write-comparison.ts';
@@ -35,7 +36,7 @@ function reportOf(writes: WriteChecker, faultAtMs = 1) {
     hits: 1,
     hitCounts: { n1: 1 },
   };
-  const steps = { scenario: defaultScenario(), warnings: [], results: () => [fault] };
+  const steps = { scenario: defaultScenario(), warnings: [], gaps: [], results: () => [fault] };
   const timeline = { pods: [], services: [], isTruncated: false };
   return resultOf({
     seed: 1,
@@ -45,7 +46,10 @@ function reportOf(writes: WriteChecker, faultAtMs = 1) {
     checks: [],
     rolloutEnds: new Map(),
     timeline,
+    unawaited: [],
     violations: [],
+    exits: [],
+    jobGaps: [],
     warnings: [],
   });
 }
@@ -63,7 +67,8 @@ test('a lane with too many spans still shows a late loss', () => {
     startMs: at,
     outcome: outcomes[at % 2],
   }));
-  const writes = { history, verdict: { error: 'lost', atMs: 7_000, result: { lost: [6_000] } } } as never;
+  const verdict = { error: 'lost', atMs: 7_000, result: { lost: [6_000] } };
+  const writes = { history, verdict, interruptions: [] } as never;
   expect([...outcomes, 'lost'].map((one) => drawn(writes, one))).toEqual([3_000, 2_999, 1]);
   expect(reportOf(writes).timeline.writes![0]!.spans).toHaveLength(5_003);
 });
@@ -195,13 +200,13 @@ test('the end of the lab rejects what waits, and leaves no timer', async () => {
   expect([(await waits).map(({ status }) => status), clock.armed]).toEqual([['rejected', 'rejected'], 0]);
 });
 
-test('a report fails before a check, warns of a later fault, and keeps the first failed check', async () => {
+test('a report has a gap before a check and after a later fault, and keeps the first failed check', async () => {
   const { clock, writes, stored, check } = start();
   await clock.until(writes.acknowledged(5));
-  expect(reportOf(writes).violation!.message).toBe('db: the test has not finished a check()');
+  expect(reportOf(writes).gaps[1]!.message).toBe('db: the writes were not checked. Await their check()');
   await check();
-  expect(reportOf(writes)).toMatchObject({ violation: undefined, warnings: [] });
-  expect(reportOf(writes, 5_000).warnings).toEqual(['no check() or exec step ran after node-kill (f)']);
+  expect(reportOf(writes)).toMatchObject({ violation: undefined, gaps: [] });
+  expect(reportOf(writes, 5_000).gaps[0]!.message).toContain('nothing was checked after node-kill (f)');
   const lost = stored.splice(1, 3);
   await expect(check()).rejects.toThrow(WritesError);
   stored.push(...lost);
@@ -250,32 +255,25 @@ test('a late reply is a failed request, and load without a limit needs no check'
   const clock = new ManualClock();
   const { writes } = start({ read: undefined, add: (n) => clock.sleep(n === 2 ? 150 : 5) }, clock);
   await clock.advance(1_000);
-  const { violation, timeline, warnings } = reportOf(writes);
-  expect([violation, warnings]).toEqual([undefined, ['no check() or exec step ran after node-kill (f)']]);
+  const { violation, timeline, gaps } = reportOf(writes);
+  expect([violation, gaps.map(({ name }) => name)]).toEqual([undefined, ['no-check']]);
   expect(timeline.writes![0]!.measured).toMatchObject({ failed: 1, medianMs: 5, maxMs: 150 });
 });
-
-const NO_FAULT = 'a: no fault was in force between its first write and its last check()';
 
 test.each([
   ['is checked after the fault', { verdict: { atMs: 600 } }, []],
   ['starts during the fault', { startMs: 520, verdict: { atMs: 600 } }, []],
-  ['is checked only before the fault', { verdict: { atMs: 400 } }, [NO_FAULT]],
-  ['starts only after the fault', { startMs: 550, verdict: { atMs: 600 } }, [NO_FAULT]],
-  ['is never checked', {}, ['a: the test has not finished a check()']],
-])('a test without a report learns of its gaps if one of two writers %s', (_, writer, warnings) => {
+  ['is checked only before the fault', { verdict: { atMs: 400 } }, ['no-fault']],
+  ['starts only after the fault', { startMs: 550, verdict: { atMs: 600 } }, ['no-fault']],
+  ['is never checked', {}, ['no-check']],
+])('a test learns of its gaps if one of two writers %s', (_, writer, types) => {
   const fault = { isFault: true, type: 'node-kill', stepId: 'f', spans: [{ startMs: 500, endMs: 550 }] };
+  const history = [{ outcome: 'acknowledged', endMs: 10 }];
   const checkers = [
-    { name: 'a', hasRule: true, startMs: 0, ...writer },
-    { name: 'b', hasRule: true, startMs: 0, verdict: { atMs: 700 } },
+    { name: 'a', hasRule: true, startMs: 0, history, ...writer },
+    { name: 'b', hasRule: true, startMs: 0, history, verdict: { atMs: 700 } },
   ];
-  const record = {
-    checkers,
-    checks: [],
-    rolloutEnds: [],
-    steps: { results: () => [fault] },
-    warnings: [],
-    endMs: 900,
-  };
-  expect(finalWarnings(record as never)).toEqual(warnings);
+  const steps = { scenario: { steps: [] }, results: () => [fault] };
+  const record = { checkers, checks: [], unawaited: [], rolloutEnds: [], steps, endMs: 900 };
+  expect(gapsOf(record as never).map(({ type }) => type)).toEqual(types);
 });

@@ -1,0 +1,19 @@
+// Fails a process that ends before its test has received the verdict of a lab.
+import { writeSync } from 'node:fs';
+import { runInThisContext } from 'node:vm';
+import { VERDICTS } from '../../reports/verdict.ts';
+
+/** Returns a function that ends the guard. */
+export function guardExit(lab: string): () => void {
+  // Jest gives a test a copy of `process`, which emits no events.
+  const real: NodeJS.Process = runInThisContext('process');
+  const { word, exitCode } = VERDICTS.untested;
+  const fail = (code: number): void => {
+    if (code !== 0) return;
+    real.exitCode ||= exitCode;
+    // Jest mutes `process.stderr` before it exits.
+    writeSync(2, `${word}: the process has ended before the lab ${lab} was stopped: await lab.stop()\n`);
+  };
+  real.on('exit', fail);
+  return () => void real.off('exit', fail);
+}
