@@ -1,11 +1,9 @@
 // Follows the rollouts of workloads. A rollout starts when a template changes, whether a step or the user changes it.
 import type { KubeObject } from '../../../schemas/object.ts';
 import { convergenceProblem } from '../../engine/convergence.ts';
-import { isKind, labelOf, type ObjectIndex } from '../../engine/objects.ts';
+import { labelOf, type ObjectIndex } from '../../engine/objects.ts';
 import type { ClusterState } from '../../engine/state.ts';
 import type { LabWorld } from '../../engine/world.ts';
-import type { ClusterLayout } from '../../scenarios/scenario.ts';
-import { selectsPod } from './service-probes.ts';
 
 const WORKLOADS = ['Deployment', 'StatefulSet', 'DaemonSet'];
 
@@ -44,31 +42,4 @@ export function followRollouts(
     noteEnds();
   });
   return ends;
-}
-
-/**
- * Nodes that drain a pod before they signal it hide the requests that Kubernetes loses. This reports each rollout once,
- * when it deletes a pod of a Service, unless the user has chosen a profile. Returns a function that stops it.
- */
-export function onDrainedRollout(
-  objects: ObjectIndex,
-  { profile }: Pick<ClusterLayout, 'profile'>,
-  report: (warning: string) => void,
-): () => void {
-  if (profile) return () => {};
-  const startsRollout = rolloutDetector(objects);
-  const changed = new Set<string>();
-  return objects.onChange(({ object }) => {
-    if (startsRollout(object)) changed.add(labelOf(object));
-    if (!isKind(object, 'Pod') || !object.metadata.deletionTimestamp) return;
-    if (!objects.list('Service').some((service) => service.spec?.selector && selectsPod(service, object)))
-      return;
-    for (const label of objects.controllersOf(object).map(labelOf)) {
-      if (!changed.delete(label)) continue;
-      report(
-        `the rollout of ${label} can lose requests on Kubernetes that it did not lose here, because Troupe drains ` +
-          'a pod before SIGTERM. Set the profile to "kubernetes", or to "troupe" if you deploy on Troupe',
-      );
-    }
-  });
 }

@@ -1,7 +1,6 @@
-// Which exits of containers count as crashes, and which rollouts give a warning.
+// Which exits of containers count as crashes.
 import { ObjectIndex } from '../../../../lab/engine/objects.ts';
 import { ExitWatch } from '../../../../lab/machines/scenario/exits.ts';
-import { onDrainedRollout } from '../../../../lab/machines/scenario/rollouts.ts';
 import { ManualClock } from '../../../../messaging/memory/index.ts';
 
 const N1 = [{ kind: 'Node', name: 'n1' }] as const;
@@ -210,31 +209,3 @@ test('a crash after a reboot is not explained by the power cut', async () => {
   exit({ startedAt: '2999-01-01T00:00:00Z' });
   expect(await exits.describe()).toHaveLength(1);
 });
-
-test.each([
-  [undefined, 'v2', 1],
-  [undefined, 'v1', 0],
-  ['troupe', 'v2', 0],
-  ['kubernetes', 'v2', 0],
-] as const)(
-  'with the profile %s, deleting pods for the template %s gives %d warnings',
-  (profile, next, count) => {
-    const objects = new ObjectIndex();
-    const set = (kind: string, name: string, spec: Record<string, unknown>, metadata?: object) =>
-      objects.set({
-        key: `${kind}.${name}`,
-        object: { apiVersion: 'v1', kind, metadata: { namespace: 'default', name, ...metadata }, spec },
-      });
-    set('Service', 'web', { selector: { app: 'web' } });
-    set('StatefulSet', 'web', { template: 'v1' });
-    const warnings: string[] = [];
-    onDrainedRollout(objects, { profile }, (warning) => warnings.push(warning));
-    set('StatefulSet', 'web', { template: next });
-    const ownerReferences = [{ kind: 'StatefulSet', name: 'web', controller: true }];
-    for (const name of ['web-0', 'web-1'])
-      set('Pod', name, {}, { labels: { app: 'web' }, ownerReferences, deletionTimestamp: 'now' });
-    expect(warnings).toEqual(
-      Array(count).fill(expect.stringContaining('rollout of StatefulSet default/web')),
-    );
-  },
-);
