@@ -1,6 +1,6 @@
 // The CPU cost of `explore`, against as many seeds of a simulated cluster with the same kinds.
 import { defineHandlers } from 'troupe/actors';
-import { assertPassed, explore, simulate } from 'troupe/lab';
+import { defaultScenario, explore, simulate } from 'troupe/lab';
 import saga from '../examples/simulation/explore-saga.ts';
 import type { Figure } from './figures.ts';
 
@@ -41,7 +41,12 @@ export async function simExplore(): Promise<Figure[]> {
     object('Transfer', 't1', { from: 'a', to: 'b', cents: 30 }),
   ];
   const seconds = await cpuSecondsOf(() =>
-    simulate({ definitions: saga.kinds, manifests, seeds: BASELINE_SEEDS }).then(assertPassed),
+    simulate({
+      definitions: saga.kinds,
+      manifests,
+      scenario: defaultScenario({ profile: 'troupe' }),
+      seeds: BASELINE_SEEDS,
+    }),
   );
   return [
     { name: 'sim-explore', value, unit: 'CPU-s', baseline: (seconds * RUNS) / BASELINE_SEEDS },

@@ -34,7 +34,7 @@ function declare(sim: Command): void {
     .command('run')
     .description('Run manifests through a scenario, or through a default mix of faults');
   declareInputs(run)
-    .option('--profile <name>', "behave like troupe or kubernetes (default: the scenario's, or troupe)")
+    .option('--profile <name>', "behave like troupe or kubernetes (default: the scenario's, or kubernetes)")
     .option('--seeds <number>', `number of seeds (default: ${DEFAULT_SEEDS}, or 1 with --seed)`)
     .option('--seed <number>', 'first seed (default: 1)')
     .option('--workers <number>', 'number of seeds to run in parallel (default: one per core)')

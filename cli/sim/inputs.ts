@@ -4,6 +4,7 @@ import { dirname, resolve } from 'node:path';
 import { readManifests, withNamespace, withNamespaces } from '../../lab/check/input.ts';
 import { stubsFor } from '../../lab/check/stubs.ts';
 import { isInstalled } from '../../lab/engine/hooks.ts';
+import type { RunProblem } from '../../lab/engine/result.ts';
 import type { Fork } from '../../lab/fork/fork.ts';
 import { defaultScenario, parseScenarioFile } from '../../lab/scenarios/parse.ts';
 import type { Scenario, WorldName } from '../../lab/scenarios/scenario.ts';
@@ -27,6 +28,7 @@ type InputFlags = RunFlags & { readonly stubs?: boolean; readonly world?: WorldN
 export interface Inputs {
   readonly objects: readonly KubeObject[];
   readonly scenario: Scenario;
+  readonly gaps: readonly RunProblem[];
   readonly warnings: readonly string[];
   /** Adds the file and line to an error, for display to the user. */
   explain(error: unknown): unknown;
@@ -66,8 +68,12 @@ export async function readInputs(session: Session, flags: InputFlags, fork?: For
       ...ofScenario,
       ...read.warnings,
       ...stubs.map(({ assumption }) => `Assumed: ${assumption}`),
-      ...unused.map(({ file }) => `${file} is not used: pass it with --scenario`),
     ];
+    const gaps = unused.map(({ file }) => ({
+      type: 'unused-scenario',
+      name: `unused-scenario:${file}`,
+      message: `${file} is not used: pass it with --scenario`,
+    }));
     const given = manifests.map(({ value }) => inNamespace(session, value as KubeObject));
     const replaced = new Set(given.map(identity));
     const forked = fork?.objects.filter((object) => !replaced.has(identity(object))) ?? [];
@@ -85,7 +91,8 @@ export async function readInputs(session: Session, flags: InputFlags, fork?: For
       const hint = needsModule ? `\n${MODULE_HINT}` : '';
       return new TroupeError('SETUP', located.message + hint, { cause: located });
     };
-    return { objects, scenario, warnings, explain };
+    const { accept } = flags;
+    return { objects, scenario: { ...scenario, ...(accept && { accept }) }, gaps, warnings, explain };
   } catch (error) {
     throw localError(error);
   }
@@ -98,13 +105,16 @@ async function readScenario(
 ): Promise<{ scenario: Scenario; document?: Manifest; warnings?: readonly string[] }> {
   const path = flags.scenario;
   const options = { nodes: fork?.nodes, profile: profileFlag(flags) };
-  if (path === undefined) return { scenario: defaultScenario(options) };
+  // A fork's objects run on Troupe.
+  const defaultProfile = fork && 'troupe';
+  if (path === undefined)
+    return { scenario: defaultScenario({ ...options, profile: options.profile ?? defaultProfile }) };
   const [source, ...others] = await io.sources(path, false);
   if (!source || others.length > 0)
     throw new UsageError(`--scenario must be a file, but "${path}" is a directory`);
   const { text, name } = source;
   const readFile = (file: string): string => decodeText(readFileSync(resolve(dirname(name), file)), file);
-  return parseScenarioFile(text, name, { readFile, ...options }, flags.world ?? 'simulation');
+  return parseScenarioFile(text, name, { readFile, ...options, defaultProfile }, flags.world ?? 'simulation');
 }
 
 function inNamespace(session: Session, object: KubeObject): KubeObject {

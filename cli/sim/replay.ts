@@ -16,10 +16,14 @@ export async function replayFile(session: Session, path: string, flags: RunFlags
   const { file, result } = await repeatRun(session, path, flags);
   if (!result.divergence) session.warn('The trace matches the recording.');
   const elapsedMs = session.clock.monotonic() - startedAt;
+  // The violation has ended the recorded run, so to accept it would hide the rest.
+  const accept = [...(file.scenario.accept ?? []), ...(flags.accept ?? [])].filter(
+    (name) => name !== result.violation?.name,
+  );
   return singleRunOutcome(
     result,
     { scenario: file.scenario, world: 'simulation', elapsedMs, warnings: [] },
-    flags,
+    { accept, strict: flags.strict },
   );
 }
 

@@ -37,7 +37,7 @@ export async function runSeeds(session: Session, flags: SimFlags): Promise<Outco
   const first = firstSeed(flags);
   const count = integerFlag('seeds', flags.seeds, 1, MAX_SEEDS) ?? (flags.seed ? 1 : DEFAULT_SEEDS);
   const workers = integerFlag('workers', flags.workers, 1, MAX_WORKERS) ?? availableParallelism();
-  const { objects, scenario, warnings, explain } = await readInputs(
+  const { objects, scenario, gaps, warnings, explain } = await readInputs(
     session,
     { ...flags, stubs: true },
     await forkIfRequested(session, flags),
@@ -86,6 +86,7 @@ export async function runSeeds(session: Session, flags: SimFlags): Promise<Outco
         runs,
         failures,
         passingExample: examples.get(''),
+        gaps,
         warnings,
       },
       flags,

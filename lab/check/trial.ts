@@ -7,7 +7,7 @@ import type { Service } from '../../schemas/service/kind.ts';
 import { pathOf } from '../engine/objects.ts';
 import type { ClusterSnapshot, ReplayFile, Seed, SimResult } from '../engine/result.ts';
 import { parseScenario } from '../scenarios/parse.ts';
-import type { ImageBehavior, Scenario } from '../scenarios/scenario.ts';
+import { type ImageBehavior, isListed, type Scenario } from '../scenarios/scenario.ts';
 import type { StepSpec } from '../scenarios/spec.ts';
 import { behaviorOf } from '../sim/images.ts';
 import { type Application, applicationOf, containerFields, isBatch, type Workload } from './application.ts';
@@ -143,10 +143,12 @@ export class Trials {
     // The error rate is judged after the run, so it makes a replay show the failure without cutting the run short.
     const invariants = [{ type: 'error-rate' }] as const;
     const spec = { duration, endAfterSteps: true, setupTimeout, steps, clients, invariants };
+    const scenario = parseScenario(spec, this.#name);
     const { cluster, hasNodes, images } = this.config;
     const pulls = images.flatMap(({ image, pullTimeMs: ms }) => (ms ? [{ image, pullTimeMs: ms }] : []));
     return {
-      ...parseScenario(spec, this.#name),
+      ...scenario,
+      invariants: scenario.invariants.filter(isListed),
       cluster: hasNodes ? cluster : { ...cluster, nodes: nodesFor(all, nodes) },
       images: [...this.#behaviors(plan, app), ...pulls, ...(pullTimeMs ? [{ image: '*', pullTimeMs }] : [])],
     };

@@ -72,6 +72,15 @@ export function convergenceProblem(
   objects: ObjectIndex,
   root?: string,
 ): Problem | undefined {
+  const [first] = convergenceProblems(state, objects, root);
+  return first;
+}
+
+export function* convergenceProblems(
+  state: ClusterState,
+  objects: ObjectIndex,
+  root?: string,
+): Iterable<Problem> {
   const isCovered = (object: KubeObject): boolean =>
     root === undefined || [object, ...objects.controllersOf(object)].some((one) => labelOf(one) === root);
   const problem = (object: KubeObject, reason: string): Problem => {
@@ -80,26 +89,25 @@ export function convergenceProblem(
   };
   for (const { object, quarantine } of objects.all()) {
     if (!isCovered(object)) continue;
-    if (quarantine !== undefined) return problem(object, `is quarantined: ${quarantine}`);
-    if (object.metadata.deletionTimestamp) return problem(object, 'is still terminating');
+    if (quarantine !== undefined) yield problem(object, `is quarantined: ${quarantine}`);
+    if (object.metadata.deletionTimestamp) yield problem(object, 'is still terminating');
   }
   for (const [kind, rule] of Object.entries(RULES) as [string, Rule<KubeObject>][]) {
     for (const object of objects.list(kind).filter(isCovered)) {
       const reason = rule(object, state);
-      if (reason) return problem(object, reason);
+      if (reason) yield problem(object, reason);
     }
   }
   for (const { node, namespace, pod, podUid } of root === undefined ? state.containers : []) {
     const stored = objects.get('Pod', `${namespace}/${pod}`)?.object;
     if (stored?.metadata.uid === podUid && stored.spec?.nodeName === node) continue;
     const label = `Pod ${namespace}/${pod}`;
-    return {
+    yield {
       subject: 'orphans',
       message: `${node} runs ${label}, which is not bound to it`,
       related: [label],
     };
   }
-  return undefined;
 }
 
 function podProblem(pod: Pod, state: ClusterState): string | false {

@@ -8,7 +8,7 @@ import { formatSelector, selectorOf } from '../../schemas/selector.ts';
 import { appliedObjects, type InvariantSpec, type Scenario } from '../scenarios/scenario.ts';
 import { actorProblem } from './actor-problems.ts';
 import type { Check, Problem } from './check.ts';
-import { convergenceProblem } from './convergence.ts';
+import { convergenceProblems } from './convergence.ts';
 import { blockedDrains } from './drains.ts';
 import { labelOf, type ObjectIndex, pathOf } from './objects.ts';
 import { misconfigurationOf, serviceSelector } from './service-ports.ts';
@@ -31,7 +31,7 @@ export function builtInCheck(spec: InvariantSpec, world: LabWorld, scenario: Sce
   });
   switch (spec.type) {
     case 'service-available':
-      return check(serviceAvailable(spec.service, world, appliedObjects(scenario.steps)), spec.maxGapMs);
+      return check(serviceAvailable(spec, world, appliedObjects(scenario.steps)), spec.maxGapMs);
     case 'min-ready':
       return check(minReady(spec), spec.maxGapMs);
     case 'disruption-budgets':
@@ -41,7 +41,7 @@ export function builtInCheck(spec: InvariantSpec, world: LabWorld, scenario: Sce
     case 'drains-finish':
       return check(() => blockedDrains(objects), spec.maxGapMs);
     case 'work-once':
-      return check(() => world.work?.repeated ?? []);
+      return check(() => (world.work?.repeated ?? []).map((one) => withName('repeated', one)));
     case 'effect-count':
       return check(() => wrongCounts(spec, world, (count) => count > (spec.max ?? Infinity)));
     case 'jobs-succeed':
@@ -49,11 +49,7 @@ export function builtInCheck(spec: InvariantSpec, world: LabWorld, scenario: Sce
     case 'request-outcomes':
       return undefined;
     case 'converges':
-      return check(
-        (state) => [convergenceProblem(state, objects) ?? actorProblem(objects) ?? []].flat(),
-        spec.withinMs,
-        'eventually',
-      );
+      return check(converges(objects, scenario), spec.withinMs, 'eventually');
   }
 }
 
@@ -66,6 +62,23 @@ export function finalCheck(spec: InvariantSpec, world: LabWorld): Check | undefi
       ? wrongCounts(spec, world, (count) => count < min)
       : [{ subject: effect, message: `${effect} has never taken effect`, related: [] }];
   return { id, name, mode: 'eventually', limitMs: MIN_COUNT_WITHIN_MS, isPolled: true, problems };
+}
+
+/** The name has the subject's path without its kind, such as `unconverged:default/web`. */
+function withName(type: string, problem: Problem): Problem {
+  return { ...problem, name: `${type}:${problem.subject.split(' ').at(-1)}` };
+}
+
+/** The problems up to the first that is not accepted. */
+function converges(objects: ObjectIndex, { accept = [] }: Scenario): Problems {
+  return (state) => {
+    const problems: Problem[] = [];
+    for (const problem of convergenceProblems(state, objects)) {
+      problems.push(withName('unconverged', problem));
+      if (!accept.includes(problems.at(-1)!.name!)) return problems;
+    }
+    return problems.concat(actorProblem(objects) ?? []);
+  };
 }
 
 function wrongCounts(
@@ -89,7 +102,7 @@ function podLabels(state: ClusterState, filter: StateFilter): string[] {
  * time that it is available. `later` are the objects that steps will apply.
  */
 function serviceAvailable(
-  named: string | undefined,
+  { service: named, except = [] }: InvariantSpec & { type: 'service-available' },
   world: LabWorld,
   later: readonly KubeObject[],
 ): Problems {
@@ -97,6 +110,7 @@ function serviceAvailable(
   const covered = new Set(named ? [named] : []);
   return (state) =>
     (named ? [named] : objects.list('Service').filter(serviceSelector).map(pathOf)).flatMap((name) => {
+      if (except.includes(name)) return [];
       const isAvailable = state.isAvailable(name);
       if (isAvailable) covered.add(name);
       const service = objects.get('Service', name)?.object;
@@ -105,7 +119,8 @@ function serviceAvailable(
       const subject = `Service ${name}`;
       const filter = service && { namespace: service.metadata.namespace, selector: serviceSelector(service) };
       const message = `${subject} ${service ? (mistake ?? 'has no ready endpoint that serves') : 'does not exist'}`;
-      return [{ subject, message, related: [subject, ...(filter ? podLabels(state, filter) : [])] }];
+      const related = [subject, ...(filter ? podLabels(state, filter) : [])];
+      return withName('unavailable', { subject, message, related });
     });
 }
 

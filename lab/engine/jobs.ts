@@ -61,7 +61,7 @@ export class JobWatch {
   gaps(): RunProblem[] {
     return [...new Set([...this.#jobs(), ...this.#unfinished.values()])].flatMap((job) => {
       const isEarlier = this.#earlier.has(job.metadata.uid);
-      if (!isEarlier && hasEnded(job)) return [];
+      if (!isEarlier && (hasEnded(job) || job.spec?.suspend)) return [];
       const text = isEarlier
         ? 'had ended before the run, so it did not run again. Delete it first'
         : 'did not finish, so its result is unknown. Give it more time';

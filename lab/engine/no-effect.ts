@@ -50,13 +50,14 @@ export function stepGap(type: string, step: Pick<Step, 'id' | 'type' | 'name'>, 
 
 /**
  * Runs with a violation do not count, since it ends a run before the remaining steps. A step that no run drew, or that
- * a replay leaves out, is no gap.
+ * a replay leaves out, is no gap. Nor is one of the default mix, as long as another has hit.
  */
 export function stepGaps(
   scenario: Scenario,
   runs: readonly Pick<RunResult, 'steps' | 'violation'>[],
   world: WorldName,
 ): RunProblem[] {
+  if (scenario.isDefault && runs.some(({ steps }) => steps.some(({ hits }) => hits > 0))) return [];
   return flattenSteps(scenario.steps).flatMap((step) => {
     const drawsOf = ({ steps }: (typeof runs)[number]): StepResult[] =>
       steps.filter(({ stepId }) => stepId === step.id);

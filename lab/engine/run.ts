@@ -19,7 +19,7 @@ import { JobWatch } from './jobs.ts';
 import { Monitor } from './monitor.ts';
 import { planSchedule } from './plan.ts';
 import { withRequestOutcomes } from './request-outcomes.ts';
-import type { RunResult, Seed, Violation } from './result.ts';
+import type { RunProblem, RunResult, Seed, Violation } from './result.ts';
 import { withRootCause } from './root-cause.ts';
 import { Scheduler } from './scheduler.ts';
 import { ClusterState } from './state.ts';
@@ -80,7 +80,7 @@ export async function runScenario(world: LabWorld, options: RunOptions): Promise
     : await withRequestOutcomes(world, options, () => runFaults(world, options, kinds, jobs));
   warnings.push(...outcome.warnings);
   const judgesJobs = !outcome.violation && (options.warnsOfJobs || checksJobs(scenario));
-  const findings = judgesJobs ? jobs.findings() : [];
+  const findings = [...outcome.findings, ...(judgesJobs && !checksJobs(scenario) ? jobs.findings() : [])];
   const gaps = [...outcome.gaps, ...(judgesJobs ? jobs.gaps() : [])];
   if (!scenario.invariants.some(({ type }) => type === 'work-once'))
     warnings.push(...new Set(world.work?.repeated.map(({ message }) => message)));
@@ -90,7 +90,7 @@ export async function runScenario(world: LabWorld, options: RunOptions): Promise
 
 type Outcome = Pick<
   RunResult,
-  'endMs' | 'steps' | 'timeline' | 'services' | 'violation' | 'gaps' | 'warnings'
+  'endMs' | 'steps' | 'timeline' | 'services' | 'violation' | 'findings' | 'gaps' | 'warnings'
 >;
 
 /** Resolves to the warnings of the API. */
@@ -141,6 +141,16 @@ function builtInChecks(scenario: Scenario, world: LabWorld, jobs: JobWatch): Che
   );
 }
 
+/** Moves the accepted problems of a check to `accepted`, so that the run goes on. */
+function withAccepted(check: Check, { accept = [] }: Scenario, accepted: Map<string, RunProblem>): Check {
+  const counts = ({ name, message }: Problem): boolean => {
+    if (name === undefined || !accept.includes(name)) return true;
+    accepted.set(name, { type: check.name, name, message });
+    return false;
+  };
+  return { ...check, problems: (state) => check.problems(state).filter(counts) };
+}
+
 function checksJobs({ invariants }: Scenario): boolean {
   return invariants.some(({ type }) => type === 'jobs-succeed');
 }
@@ -160,6 +170,7 @@ function failedSetup(world: LabWorld, problem: Problem, withinMs: number): Outco
     steps: [],
     timeline: { pods: [], services: [], isTruncated: false },
     violation: withRootCause(violation, world),
+    findings: [],
     gaps: [],
     warnings: [],
   };
@@ -214,7 +225,10 @@ async function runFaults(
   signal?.addEventListener('abort', run.abort);
   onPhase?.('faults');
   const stopClients = world.startClients?.();
-  const builtIn = builtInChecks(scenario, world, jobs);
+  const accepted = new Map<string, RunProblem>();
+  const builtIn = builtInChecks(scenario, world, jobs).map((check) =>
+    withAccepted(check, scenario, accepted),
+  );
   const monitor = new Monitor({ world, checks: [...builtIn, ...invariants], state, onViolation, onError });
   const random = seededRandom(seed).fork('scenario');
   const plan = planSchedule(scenario, random);
@@ -257,9 +271,10 @@ async function runFaults(
     endMs,
     steps,
     timeline: monitor.timeline,
+    findings: [...accepted.values()],
     gaps: violation
       ? []
-      : [...scheduler.gaps, ...coverageGaps(options, { steps, timeline: monitor.timeline })],
+      : [...scheduler.gaps, ...coverageGaps(world, options, { steps, timeline: monitor.timeline })],
     warnings: [...scheduler.warnings],
     ...(services && { services }),
     ...(violation && { violation }),

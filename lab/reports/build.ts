@@ -1,15 +1,24 @@
 // Judges the runs of a scenario, for `sim run`, `simulate`, `lab run` and `startLab`.
 import { timeLabel } from '../../dashboard/timeline/axis.ts';
 import { stepGaps } from '../engine/no-effect.ts';
-import type { RunProblem, RunResult, Seed } from '../engine/result.ts';
+import type { RunProblem, RunResult, Seed, Violation } from '../engine/result.ts';
 import { faultTotals } from '../engine/summary.ts';
 import type { Scenario } from '../scenarios/scenario.ts';
 import type { Problem, TestCase } from './model.ts';
-import { type FailureReport, failureLines, pluralize, type Report, type SeedReport } from './report.ts';
+import {
+  type FailureReport,
+  failureLines,
+  pluralize,
+  type Report,
+  type SeedReport,
+  shortList,
+} from './report.ts';
 import type { Outcome } from './test-error.ts';
 import { judge, judgementOf, type VerdictOptions } from './verdict.ts';
 
 const MAX_RUN_WARNINGS = 20;
+/** These gaps leave a seed without a result. Any other is closed by a seed that does not have it. */
+const GAPS_OF_ONE_SEED = ['incomplete', 'unfinished'];
 
 /** The fields of a run that a report needs. */
 export type RunSummary = SeedReport & Pick<RunResult, 'steps' | 'findings' | 'gaps' | 'warnings'>;
@@ -49,7 +58,7 @@ export function scenarioOutcome(parts: Parts, options: VerdictOptions): Outcome<
   const violations = failures.map(
     (failure: FailureReport): Problem => ({
       type: failure.example.violation!.invariant,
-      message: failure.example.violation!.message.split('\n')[0]!,
+      message: violationLine(failure.example.violation!),
       name: failure.example.violation!.name,
       details: failureLines(failure),
       figure: async () => (await view()).failureDrawing(failure),
@@ -59,7 +68,9 @@ export function scenarioOutcome(parts: Parts, options: VerdictOptions): Outcome<
   const divergences = runs.flatMap(({ seed, divergence }): Problem[] =>
     divergence ? [{ type: 'nondeterminism', message: divergence.message, cases: [caseOf(seed)] }] : [],
   );
-  const gaps = [...(parts.gaps ?? []), ...merged(runs, 'gaps', caseOf)];
+  const isOpen = ({ type, cases }: Problem): boolean =>
+    GAPS_OF_ONE_SEED.includes(type) || cases!.length === runs.length;
+  const gaps = [...(parts.gaps ?? []), ...merged(runs, 'gaps', caseOf).filter(isOpen)];
   // A run can know more exactly why its fault hit nothing.
   const isNew = ({ name }: RunProblem): boolean => !gaps.some((one) => one.name === name);
   const report = judge(
@@ -105,6 +116,12 @@ export function singleRunOutcome(run: RunResult, heading: Heading, options: Verd
   return scenarioOutcome({ ...heading, runs: [run], failures, passingExample }, options);
 }
 
+/** The message of a user's invariant may be as short as `the condition is false`. */
+function violationLine({ id, invariant, message }: Violation): string {
+  const line = message.split('\n')[0]!;
+  return id === invariant && !line.startsWith(id) ? `${id}: ${line}` : line;
+}
+
 function summaryText(runs: readonly RunSummary[], elapsedMs: number): string {
   const time = `in ${timeLabel(elapsedMs)}`;
   if (runs.length !== 1) return `${pluralize(runs.length, 'seed')} ${time}`;
@@ -129,6 +146,12 @@ function merged(
     }
   }
   return [...all.values()].flatMap(({ problems, seeds }) =>
-    problems.map((problem) => ({ ...problem, cases: [...seeds].map(caseOf) })),
+    problems.map((problem) => ({
+      ...problem,
+      ...(seeds.size < runs.length && {
+        details: [`Seeds: ${shortList([...seeds])}`, ...(problem.details ?? [])],
+      }),
+      cases: [...seeds].map(caseOf),
+    })),
   );
 }

@@ -27,13 +27,15 @@ export function reportParagraphs(report: JudgedReport): Paragraphs {
   return [...report.findings.map((one) => problemLines('Found', one)), ...closingParagraphs(report)];
 }
 
+export const remarkLines = ({ accepted, warnings }: JudgedReport): string[] => [
+  ...accepted.map((one) => `Accepted: ${acceptedText(one)}`),
+  ...warnings.map((warning) => `Warning: ${warning}`),
+];
+
 /** What follows the findings. The last line is the headline. */
 export function closingParagraphs(report: JudgedReport): Paragraphs {
   return [
-    [
-      ...report.accepted.map((one) => `Accepted: ${acceptedText(one)}`),
-      ...report.warnings.map((warning) => `Warning: ${warning}`),
-    ],
+    remarkLines(report),
     report.gaps.flatMap((one) => problemLines('Not tested', one)),
     [headlineOf(report)],
   ].filter((lines) => lines.length > 0);

@@ -6,11 +6,6 @@ export const DEFAULT_INVARIANTS: NonNullable<ScenarioSpec['invariants']> = [
   { type: 'converges' },
   { type: 'drains-finish' },
   { type: 'work-once' },
-];
-
-/** On machines a Job runs a real program, so its result is a verdict. */
-export const MACHINE_INVARIANTS: ScenarioSpec['invariants'] = [
-  ...DEFAULT_INVARIANTS,
   { type: 'jobs-succeed' },
 ];
 

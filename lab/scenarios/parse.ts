@@ -22,7 +22,7 @@ import { orThrow } from '../../schemas/or-throw.ts';
 import { anyText } from '../../schemas/scalars.ts';
 import { map, type Read } from '../../schemas/shape.ts';
 import { chaosMeshScenario, isChaosMesh } from './chaos-mesh.ts';
-import { DEFAULT_INVARIANTS, DEFAULT_SPEC, MACHINE_INVARIANTS } from './defaults.ts';
+import { DEFAULT_INVARIANTS, DEFAULT_SPEC } from './defaults.ts';
 import {
   duration,
   flag,
@@ -61,14 +61,16 @@ export interface ScenarioOptions {
   readonly readFile?: ReadFile;
   /** The cluster has these nodes. Default: those of the scenario. */
   readonly nodes?: readonly NodeLayout[];
-  /** The cluster has this profile. Default: that of the scenario. */
+  /** The cluster has this profile. Default: that of the scenario, or else `kubernetes`. */
   readonly profile?: ProfileName;
 }
+
+type ReadOptions = ScenarioOptions & { readonly defaultProfile?: ProfileName };
 
 export const SCENARIO_OPTIONS = fields<ScenarioOptions>({
   readFile: ofType('function'),
   nodes: arrayOf(anyObject),
-  profile: ofType('string'),
+  profile: must(PROFILE_NAMES.join(' or '), (value) => PROFILE_NAMES.some((name) => name === value)),
 });
 
 const labels = optional(map(anyText).read);
@@ -122,13 +124,17 @@ export const INVARIANT_FIELDS: Readonly<Record<InvariantSpec['type'], Fields>> =
   ...WORK_INVARIANT_FIELDS,
 };
 
+const invariantList = listOf(variant({ name: optional(text) }, INVARIANT_FIELDS)) as Read<InvariantSpec[]>;
+
 interface ParsedFile {
   readonly metadata: { readonly name: string };
-  readonly spec: Omit<Scenario, 'name'> & { readonly faults: readonly Step[] };
+  readonly spec: Omit<Scenario, 'name' | 'invariants'> & {
+    readonly faults: readonly Step[];
+    readonly invariants?: readonly InvariantSpec[];
+  };
 }
 
-function fileReader(readFile: ReadFile | undefined, world: WorldName): Read<ParsedFile> {
-  const defaults = world === 'machines' ? MACHINE_INVARIANTS : DEFAULT_INVARIANTS;
+function fileReader(readFile: ReadFile | undefined): Read<ParsedFile> {
   const steps = optional(listOf(stepReader(readFile)), []);
   const spec = record({
     cluster: optional(cluster, {}),
@@ -140,7 +146,7 @@ function fileReader(readFile: ReadFile | undefined, world: WorldName): Read<Pars
     streams: optional(streams),
     faults: steps,
     steps,
-    invariants: optional(listOf(variant({ name: optional(text) }, INVARIANT_FIELDS)), defaults),
+    invariants: optional(invariantList),
   });
   return record({
     apiVersion: required(oneOf(HEADER.apiVersion)),
@@ -150,7 +156,18 @@ function fileReader(readFile: ReadFile | undefined, world: WorldName): Read<Pars
   });
 }
 
-function readScenario(value: unknown, options: ScenarioOptions, world: WorldName): Scenario {
+/** An invariant replaces the default of its type. One that names a Service does so only for that Service. */
+function withDefaults(listed: readonly InvariantSpec[]): InvariantSpec[] {
+  const defaults = invariantList(DEFAULT_INVARIANTS, 'defaults', new Findings()).flatMap((one) => {
+    const same = listed.filter(({ type }) => type === one.type);
+    const except = same.flatMap((spec) => ('service' in spec && spec.service) || []);
+    if (except.length < same.length) return [];
+    return except.length > 0 ? { ...one, except } : one;
+  });
+  return [...listed, ...defaults];
+}
+
+function readScenario(value: unknown, options: ReadOptions): Scenario {
   const findings = new Findings();
   const throwIfInvalid = (): void => {
     const { causes } = findings;
@@ -159,16 +176,21 @@ function readScenario(value: unknown, options: ScenarioOptions, world: WorldName
   // For a document of another kind, report only the kind and not every field.
   if (isPlainObject(value) && value.kind) oneOf(HEADER.kind)(value.kind, 'kind', findings);
   throwIfInvalid();
-  const { metadata, spec } = fileReader(options.readFile, world)(value, '', findings);
+  const { metadata, spec } = fileReader(options.readFile)(value, '', findings);
   throwIfInvalid();
-  const { faults, steps, cluster: layout, ...rest } = spec;
-  const { nodes: replaced, profile } = options;
+  const { faults, steps, cluster: layout, invariants, ...rest } = spec;
+  const {
+    nodes: replaced,
+    defaultProfile = 'kubernetes',
+    profile = layout.profile ?? defaultProfile,
+  } = options;
   const serial: Step[] = steps.length > 0 ? [{ id: 'spec.steps', type: 'serial', atMs: 0, steps }] : [];
   const scenario: Scenario = {
     name: metadata.name,
-    cluster: { ...layout, ...(replaced && { nodes: replaced, zones: 0 }), ...(profile && { profile }) },
+    cluster: { ...layout, ...(replaced && { nodes: replaced, zones: 0 }), profile },
     ...rest,
     steps: [...faults, ...serial],
+    invariants: invariants?.length === 0 ? [] : withDefaults(invariants ?? []),
   };
   checkScenario(scenario, findings);
   throwIfInvalid();
@@ -210,20 +232,20 @@ export function parseScenario(
 ): Scenario {
   checkArgument(SCENARIO_OPTIONS, options, 'parseScenario: options');
   if (typeof source !== 'string')
-    return readScenario({ ...HEADER, metadata: { name: file }, spec: source }, options, 'simulation');
+    return readScenario({ ...HEADER, metadata: { name: file }, spec: source }, options);
   return parseScenarioFile(source, file, options, 'simulation').scenario;
 }
 
-/** The world determines the default invariants, and the faults that Chaos Mesh experiments become. */
+/** The world determines the faults that Chaos Mesh experiments become. */
 export function parseScenarioFile(
   source: string,
   file: string,
-  options: ScenarioOptions,
+  options: ReadOptions,
   world: WorldName,
 ): ScenarioDocument & { readonly scenario: Scenario } {
   const { document, warnings, isChaosMesh: roundsUp } = scenarioDocument(source, file, world);
   try {
-    const scenario = readScenario(document.value, options, world);
+    const scenario = readScenario(document.value, options);
     const steps = roundsUp ? scenario.steps.map((step) => ({ ...step, roundsUp })) : scenario.steps;
     return { scenario: { ...scenario, steps }, document, warnings };
   } catch (error) {
@@ -233,5 +255,5 @@ export function parseScenarioFile(
 
 /** The scenario that a run uses if none is given. */
 export function defaultScenario(options: ScenarioOptions = {}): Scenario {
-  return parseScenario(DEFAULT_SPEC, 'default', options);
+  return { ...parseScenario(DEFAULT_SPEC, 'default', options), isDefault: true };
 }

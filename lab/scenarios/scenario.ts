@@ -21,7 +21,12 @@ export interface Scenario {
   readonly streams?: Readonly<Record<string, readonly string[]>>;
   /** These run in parallel: each entry of `spec.faults`, and one `serial` step that holds `spec.steps`. */
   readonly steps: readonly Step[];
+  /** Those of the file, and then the defaults that they do not replace. */
   readonly invariants: readonly InvariantSpec[];
+  /** The option `accept` of the test. A violation with one of these names is a finding, and does not end the run. */
+  readonly accept?: readonly string[];
+  /** Its faults are the default mix, of which not each fits every application. */
+  readonly isDefault?: boolean;
 }
 
 export interface ClusterLayout {
@@ -31,7 +36,7 @@ export interface ClusterLayout {
   readonly hosts: number;
   /** Nodes without a zone label are assigned to this many zones in turn. Absent: they get no zone. */
   readonly zones?: number;
-  /** Whose behaviour the simulation follows where the two differ. Absent: `troupe`. */
+  /** Whose behaviour the simulation follows where the two differ. Absent, as in old replay files: `troupe`. */
   readonly profile?: ProfileName;
   /** The time until a change of a Service's endpoints reaches its clients. Absent: that of the profile. */
   readonly proxyDelayMs?: number;
@@ -296,8 +301,11 @@ export type Check<Type extends string, Fields = unknown> = {
 
 export type InvariantSpec =
   | WorkInvariant
-  /** `service` is `namespace/name`. Absent: every Service that has a selector. */
-  | Check<'service-available', { readonly service?: string; readonly maxGapMs: number }>
+  /** `service` is `namespace/name`. Absent: every Service that has a selector, `except` some. */
+  | Check<
+      'service-available',
+      { readonly service?: string; readonly except?: readonly string[]; readonly maxGapMs: number }
+    >
   | Check<
       'min-ready',
       {
@@ -316,6 +324,9 @@ export type InvariantSpec =
   | Check<'request-outcomes', { readonly callers: number; readonly intervalMs: number }>
   /** `withinMs` counts from the end of the fault phase. */
   | Check<'converges', { readonly withinMs: number }>;
+
+/** False for a default. */
+export const isListed = ({ id }: InvariantSpec): boolean => id.startsWith('spec.');
 
 /** All steps of a tree, with each group before its members. */
 export function flattenSteps(steps: readonly Step[]): Step[] {

@@ -45,6 +45,9 @@ export interface Instance {
   startedAt: number;
   /** `closed`: it no longer accepts requests after SIGTERM. */
   phase: 'starting' | 'started' | 'closed';
+  isStopping?: boolean;
+  /** A fault, a dependency or its quorum has failed one of its probes. */
+  isDisturbed?: boolean;
 }
 
 export class SimContainers {
@@ -52,6 +55,8 @@ export class SimContainers {
   readonly running = new Map<string, Instance>();
   /** Times count from the start of the simulation. */
   readonly exits: ContainerExit[] = [];
+  /** The containers that ran out of memory, or that were stopped in a live pod although nothing had disturbed them. */
+  readonly suspects: Instance[] = [];
   /** Active faults. Each returns whether it affects its argument. */
   readonly probeFaults = new Set<(container: Instance['identity']) => boolean>();
   readonly pullFaults = new Set<(node: string, reference: string) => boolean>();
@@ -213,7 +218,10 @@ export class SimContainers {
       exec: (command) => answerCommand(probed, command),
       usage: behavior.usage && (() => this.#usageOf(instance)),
       termMs: Math.max(shutdownDelayMs, shutdownTimeMs),
-      onTerm: () => this.#enter(instance, 'closed', shutdownDelayMs),
+      onTerm: () => {
+        instance.isStopping = true;
+        this.#enter(instance, 'closed', shutdownDelayMs);
+      },
       ...(outOfMemory ??
         exitOf(behavior, { pod, name, hasDependencies: this.#areAvailable(dependsOn) }, this.#random)),
     };
@@ -258,20 +266,30 @@ export class SimContainers {
     const { namespace, pod, name: container } = instance.identity;
     const exit = { atMs: this.#clock.monotonic(), pod: `${namespace}/${pod}`, container, exitCode };
     const isKilled = instance.isOutOfMemory && exitCode === SIGKILL_EXIT_CODE;
-    if (this.exits.length < MAX_EXITS) this.exits.push(isKilled ? { ...exit, reason: 'OOMKilled' } : exit);
+    if (this.exits.length < MAX_EXITS) {
+      this.exits.push(isKilled ? { ...exit, reason: 'OOMKilled' } : exit);
+      const { uid, deletionTimestamp } = this.#objects.get('Pod', exit.pod)?.object.metadata ?? {};
+      const isLive = uid === instance.identity.podUid && !deletionTimestamp;
+      if (isLive && (isKilled || (instance.isStopping && !instance.isDisturbed)))
+        this.suspects.push(instance);
+    }
     this.notifyChange();
   }
 
   #health(instance: Instance, handler: ProbeBehavior): Health {
     const { identity, phase, startedAt, behavior } = instance;
-    if (this.#isCutOff(identity) || [...this.probeFaults].some((affects) => affects(identity))) return 'down';
+    if (this.#isCutOff(identity) || [...this.probeFaults].some((affects) => affects(identity))) {
+      instance.isDisturbed = true;
+      return 'down';
+    }
     const { startTimeMs, dependsOn = behavior.dependsOn, needsQuorum, fails } = handler;
     const isUp =
       startTimeMs === undefined ? phase === 'started' : this.#clock.monotonic() - startedAt >= startTimeMs;
     if (!isUp || phase === 'closed') return 'down';
-    return fails || !this.#areAvailable(dependsOn) || (needsQuorum && !this.#hasQuorum(instance))
-      ? 'failing'
-      : 'ok';
+    if (fails) return 'failing';
+    if (this.#areAvailable(dependsOn) && (!needsQuorum || this.#hasQuorum(instance))) return 'ok';
+    instance.isDisturbed = true;
+    return 'failing';
   }
 
   #outcomeOf(instance: Instance): RequestOutcome {

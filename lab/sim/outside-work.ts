@@ -20,6 +20,8 @@ const RESTART_MS = 1_000;
 /** Further runs are not tracked. */
 const MAX_TRACKED = 100_000;
 
+type Notes = Readonly<Record<'warnings' | 'gaps', Set<string>>>;
+
 interface ActiveFault {
   readonly fault: WorkFault;
   readonly injection: Injection;
@@ -37,7 +39,7 @@ export class OutsideWork implements WorkRecord {
   readonly repeated: Problem[] = [];
   readonly #cluster: SimCluster;
   readonly #hosts: () => ReadonlyMap<string, SimHost>;
-  readonly #warnings: Set<string>;
+  readonly #notes: Notes;
   readonly #faults = new Set<ActiveFault>();
   readonly #lost = new LostResults();
   readonly #tallies = new Map<string, Tally>();
@@ -45,10 +47,10 @@ export class OutsideWork implements WorkRecord {
   readonly #crashed = new Set<string>();
   #runs = 0;
 
-  constructor(cluster: SimCluster, hosts: () => ReadonlyMap<string, SimHost>, warnings: Set<string>) {
+  constructor(cluster: SimCluster, hosts: () => ReadonlyMap<string, SimHost>, notes: Notes) {
     this.#cluster = cluster;
     this.#hosts = hosts;
-    this.#warnings = warnings;
+    this.#notes = notes;
   }
 
   counts(): EffectCount[] {
@@ -118,7 +120,7 @@ export class OutsideWork implements WorkRecord {
     if (repeat === 'no-key') {
       const source = handler ? "the context's key" : 'invocationOf(self).key';
       const advice = `If it changes anything outside, pass ${source} as an idempotency key`;
-      this.#warnings.add(
+      this.#notes.warnings.add(
         `${handler?.name ?? name} of ${object.kind} ran again after its result was lost. ${advice}`,
       );
     } else if (repeat) {
@@ -131,7 +133,9 @@ export class OutsideWork implements WorkRecord {
   /** Returns false if the run is not tracked. */
   #count(object: KubeObject, name: string, key: string | number, input: string): boolean {
     if (++this.#runs > MAX_TRACKED) {
-      this.#warnings.add(`only the first ${MAX_TRACKED} runs of invocations and effects were checked`);
+      this.#notes.gaps.add(
+        `only the first ${MAX_TRACKED} runs of invocations and effects were checked. Shorten the run`,
+      );
       return false;
     }
     const id = `${object.metadata.uid} ${name}`;

@@ -15,6 +15,7 @@ import { type RunOptions, runScenario } from '../engine/run.ts';
 import { stepsWithoutSecretValues, withoutSecretValues } from '../engine/secrets.ts';
 import type { Scenario } from '../scenarios/scenario.ts';
 import { causalChainOf, describeEvent } from './chain.ts';
+import { exitFindings, simulationGaps } from './problems.ts';
 import { withProfile } from './profiles.ts';
 import { checkSimulationSupport } from './support.ts';
 import type { SimTrace } from './trace.ts';
@@ -54,7 +55,7 @@ export const SEED_OPTIONS = fields<SeedOptions>({
 });
 
 /**
- * A violated invariant is part of the result. Errors: `BAD_REQUEST` for an option; those of the API for a manifest,
+ * It gives no verdict: the result has the violation, the findings and the gaps. Errors: `BAD_REQUEST` for an option; those of the API for a manifest,
  * with `details.objectIndex`; `INVALID` for the scenario, with `details.causes`.
  */
 export async function runSeed(options: SeedOptions): Promise<SimResult> {
@@ -98,16 +99,13 @@ export async function execute(
     requires,
     ...hashes,
   };
-  const unused = violation ? [] : [...world.runtimes.unusedImages];
   const result: SimResult = {
     ...run,
     services: run.services ?? [],
     ...(snapshot && { snapshot }),
-    warnings: [
-      ...run.warnings,
-      ...world.warnings,
-      ...unused.map(({ image }) => `spec.images: no container used "${image}"`),
-    ],
+    findings: [...run.findings, ...(violation ? [] : exitFindings(world))],
+    gaps: [...run.gaps, ...simulationGaps(world, scenario, run)],
+    warnings: [...run.warnings, ...world.warnings],
     traceHash: trace.hash,
     stats: {
       virtualMs: Math.round(timeline.elapsedMs),

@@ -2,10 +2,20 @@
 
 import { parseObjects } from '../../client/inputs.ts';
 import type { AnyManifest } from '../../client/kind-types.ts';
-import { checkArgument, fields, must, ofType } from '../../schemas/options.ts';
-import { stepGaps } from '../engine/no-effect.ts';
+import { systemClock } from '../../messaging/system/index.ts';
+import { checkArgument, fields, must, ofType, refuse } from '../../schemas/options.ts';
 import type { Divergence, Seed, SimResult } from '../engine/result.ts';
 import { type FailureGroup, type FaultTotal, faultTotals, groupFailures } from '../engine/summary.ts';
+import { scenarioOutcome } from '../reports/build.ts';
+import { passedResult } from '../reports/test-error.ts';
+import { remarkLines, reportText } from '../reports/text.ts';
+import {
+  type JudgedReport,
+  type Judgement,
+  judgementOf,
+  VERDICT_RULES,
+  type VerdictOptions,
+} from '../reports/verdict.ts';
 import { defaultScenario, parseScenario } from '../scenarios/parse.ts';
 import type { Scenario } from '../scenarios/scenario.ts';
 import type { ScenarioSpec } from '../scenarios/spec.ts';
@@ -13,7 +23,7 @@ import { checkDeterminism, shrink } from './replay.ts';
 import { isSeed, runSeed } from './run.ts';
 import { CODE_RULES, type UserCode } from './user-code.ts';
 
-export interface SimulateOptions extends UserCode {
+export interface SimulateOptions extends UserCode, VerdictOptions {
   /** Each run applies these manifests. Pass YAML or JSON text, or objects. Default: none. */
   readonly manifests?: string | AnyManifest | readonly AnyManifest[];
   /**
@@ -27,10 +37,8 @@ export interface SimulateOptions extends UserCode {
   readonly shrink?: boolean;
 }
 
-export interface Simulation {
-  /** No invariant was violated, and no run was found to be nondeterministic. */
-  readonly passed: boolean;
-  /** The verdict, the explanation of each group of failures, and the faults and steps that had no effect. */
+export interface Simulation extends Judgement {
+  /** The report as text. */
   readonly summary: string;
   readonly failures: readonly FailureGroup<SimResult>[];
   readonly faults: readonly FaultTotal[];
@@ -40,6 +48,7 @@ export interface Simulation {
 
 export const SIMULATE_OPTIONS = fields<SimulateOptions>({
   ...CODE_RULES,
+  ...VERDICT_RULES,
   manifests: ofType('string', 'object'),
   scenario: ofType('string', 'object'),
   seeds: must('a positive integer or a non-empty array of seeds', (seeds) =>
@@ -51,16 +60,27 @@ export const SIMULATE_OPTIONS = fields<SimulateOptions>({
 });
 
 /**
- * With kinds or invariants of your own, the first seed runs twice to detect nondeterminism. Errors: as for `runSeed`.
+ * With kinds or invariants of your own, the first seed runs twice to detect nondeterminism. Errors: `TestError` unless
+ * it passed, and those of `runSeed`.
  *
  * @example
  * const scenario = { faults: [{ type: 'node-kill', duration: '7m' }] } as const;
- * assertPassed(await simulate({ manifests: await readFile('shop.yaml', 'utf8'), scenario, seeds: 20 }));
+ * await simulate({ manifests: await readFile('shop.yaml', 'utf8'), scenario, seeds: 20 });
  */
 export async function simulate(options: SimulateOptions): Promise<Simulation> {
   checkArgument(SIMULATE_OPTIONS, options, 'options');
-  const { manifests = [], scenario: source, seeds = 10, shrink: shrinks = true, ...code } = options;
-  const [objects, scenario] = [parseObjects(manifests), scenarioOf(source)];
+  const {
+    manifests = [],
+    scenario: source,
+    seeds = 10,
+    shrink: shrinks = true,
+    accept,
+    strict,
+    ...code
+  } = options;
+  const clock = systemClock();
+  const startedAt = clock.monotonic();
+  const [objects, scenario] = [parseObjects(manifests), { ...scenarioOf(source), ...(accept && { accept }) }];
   const results: SimResult[] = [];
   for (const seed of typeof seeds === 'number'
     ? Array.from({ length: seeds }, (_, index) => index + 1)
@@ -77,18 +97,39 @@ export async function simulate(options: SimulateOptions): Promise<Simulation> {
       example.divergence || !example.violation ? group : { ...group, example, violation: example.violation },
     );
   }
-  const outcome = {
+  const { report } = scenarioOutcome(
+    {
+      scenario,
+      world: 'simulation',
+      elapsedMs: clock.monotonic() - startedAt,
+      warnings: [],
+      runs: results.map((run, index) => (index === 0 ? { ...run, divergence } : run)),
+      failures: failures.map(({ seeds: failed, example }) => ({ seeds: failed, example })),
+    },
+    { accept, strict },
+  );
+  const result: Simulation = {
+    ...judgementOf(report),
+    summary: summaryOf(report),
     failures,
     faults: faultTotals(scenario, results),
     results,
     ...(divergence && { divergence }),
   };
-  return { passed: failures.length === 0 && !divergence, summary: summaryOf(scenario, outcome), ...outcome };
+  return passedResult({ report, result });
 }
 
-/** Throws the summary of a simulation that did not pass. */
-export function assertPassed({ passed, summary }: Simulation): void {
-  if (!passed) throw new Error(summary);
+function summaryOf(report: JudgedReport): string {
+  if (report.verdict !== 'passed') return reportText(report);
+  const { length } = report.cases;
+  return [`${length} of ${length} seeds passed`, ...remarkLines(report)].join('\n');
+}
+
+/** Throws the summary of a simulation that did not pass, such as the `report` of a `TestError`. */
+export function assertPassed(simulation: Simulation): void {
+  if (typeof simulation?.passed !== 'boolean')
+    refuse('assertPassed', 'must be given the awaited result of simulate');
+  if (!simulation.passed) throw new Error(simulation.summary);
 }
 
 function scenarioOf(source: SimulateOptions['scenario']): Scenario {
@@ -96,23 +137,4 @@ function scenarioOf(source: SimulateOptions['scenario']): Scenario {
   const isParsed =
     typeof source === 'object' && source !== null && 'durationMs' in source && 'name' in source;
   return isParsed ? (source as Scenario) : parseScenario(source as string | ScenarioSpec);
-}
-
-function summaryOf(
-  scenario: Scenario,
-  { results, failures, faults, divergence }: Omit<Simulation, 'passed' | 'summary'>,
-): string {
-  return [
-    `${results.filter(({ violation }) => !violation).length} of ${results.length} seeds passed`,
-    ...failures.flatMap(({ violation, seeds, example }) => [
-      `${violation.invariant} failed in ${seeds.length} of them. Seed ${example.seed}:`,
-      ...example.explanation,
-    ]),
-    ...(divergence ? [`nondeterministic: ${divergence.message}`] : []),
-    ...faults
-      .filter(({ hits }) => hits === 0)
-      .map(({ type, name, stepId }) => `warning: ${type} (${name ?? stepId}) never hit`),
-    ...stepGaps(scenario, results, 'simulation').map(({ message }) => `warning: ${message}`),
-    ...new Set(results.flatMap(({ warnings }) => warnings.map((warning) => `warning: ${warning}`))),
-  ].join('\n');
 }

@@ -55,7 +55,9 @@ export class SimWorld extends SimCluster implements LabWorld {
   readonly runtimes: SimContainers;
   readonly events = new SimEvents(this);
   readonly warnings = new Set<string>();
-  readonly work: OutsideWork = new OutsideWork(this, () => this.simHosts, this.warnings);
+  /** Why the run cannot be judged. */
+  readonly gaps = new Set<string>();
+  readonly work: OutsideWork = new OutsideWork(this, () => this.simHosts, this);
   streams: ClusterStreams | undefined;
   readonly deliveries: StreamDeliveries = new StreamDeliveries();
   readonly #releases: ReadonlyMap<string, readonly ActorDefinition[]>;
@@ -227,7 +229,7 @@ export class SimWorld extends SimCluster implements LabWorld {
   }
 
   /**
-   * Warns about an effect that has sent no request and is still pending after its instant, since it must be waiting for
+   * Reports an effect that has sent no request and is still pending after its instant, since it must be waiting for
    * something outside the simulation.
    */
   #detectRealWait<T>(
@@ -237,7 +239,7 @@ export class SimWorld extends SimCluster implements LabWorld {
   ): Promise<T> {
     const advice = 'Virtual time does not wait for real timers or I/O: replace them with a fake';
     const timer = this.clock.after(1, () =>
-      this.warnings.add(`effect ${name} of ${scope.object.kind} waits outside the simulation. ${advice}`),
+      this.gaps.add(`effect ${name} of ${scope.object.kind} waits outside the simulation. ${advice}`),
     );
     const ask: EffectScope['ask'] = (...request) => {
       timer.cancel();

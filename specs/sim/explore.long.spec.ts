@@ -1,8 +1,9 @@
 // The checks and the options of `explore`, each on a minimal kind, and the same checks in `simulate`.
+
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
 import { z } from 'zod';
 import { encodeReplay } from '../../lab/explore/steps.ts';
-import { explore, simulate } from '../../lab/index.ts';
+import { explore } from '../../lab/index.ts';
 import {
   actorOf,
   askActor,
@@ -13,6 +14,7 @@ import {
   renameStates,
 } from '../../library/actors/index.ts';
 import { failedReport } from './support/explored-shop.ts';
+import { simulationOf } from './support/scenarios.ts';
 
 const few = { runs: 15, depth: 6 };
 const DOORS = 'doors.actors.troupe.dev';
@@ -342,7 +344,7 @@ describe('simulate', () => {
       event: { type },
       at: '1s',
     }));
-    return simulate({
+    return simulationOf({
       definitions: [kind],
       scenario: { cluster: { nodes: 1 }, duration: '12s', steps, ...more },
       seeds: 1,

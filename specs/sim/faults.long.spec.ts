@@ -276,7 +276,7 @@ describe('images', () => {
     });
     expect(stored(result)).toContain('CrashLoopBackOff');
     expect(stored(result)).toContain('"type":"Complete"');
-    expect(result.warnings).toEqual(['spec.images: no container used "wbe"']);
+    expect(result.gaps.map(({ name }) => name)).toContain('unused-image:wbe');
   });
 
   test.each([

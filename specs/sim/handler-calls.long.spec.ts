@@ -1,8 +1,10 @@
 // The `call` and `send` of handlers in the simulation, while hosts crash, stop and join again.
-import { always, eventually, parseScenario, runSeed } from '../../lab/index.ts';
-import { PAYERS, transferKinds } from '../support/transfer-kinds.ts';
 
-const scenario = parseScenario({
+import { always, eventually, runSeed } from '../../lab/index.ts';
+import { PAYERS, transferKinds } from '../support/transfer-kinds.ts';
+import { troupeScenario } from '../support/troupe-scenario.ts';
+
+const scenario = troupeScenario({
   cluster: { nodes: 1, hosts: 3 },
   duration: '50s',
   steps: PAYERS.map((id) => ({

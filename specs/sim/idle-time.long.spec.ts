@@ -1,8 +1,8 @@
 // Skipping idle time makes an idle hour ten times cheaper, and a run shows its user the same as without skipping.
+
 import { Order } from '../../examples/kinds/order.ts';
 import {
   always,
-  parseScenario,
   replay,
   runSeed,
   type ScenarioSpec,
@@ -10,6 +10,7 @@ import {
   type SimResult,
 } from '../../lab/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { troupeScenario } from '../support/troupe-scenario.ts';
 import { app, object, template } from './support/apps.ts';
 import { runSeed as runKernelSeed } from './support/run.ts';
 import { NO_FAULTS } from './support/swarm.ts';
@@ -30,7 +31,7 @@ const order = (payWithinSeconds: number) =>
 const ON_WEB = { kind: 'Deployment', name: 'web' };
 
 function run(objects: KubeObject[], spec: object, more?: Partial<SeedOptions>): Promise<SimResult> {
-  const scenario = parseScenario({ invariants: [{ type: 'converges' }], ...spec } as ScenarioSpec);
+  const scenario = troupeScenario({ invariants: [{ type: 'converges' }], ...spec } as ScenarioSpec);
   return runSeed({ objects, scenario, seed: 1, record: true, ...more });
 }
 

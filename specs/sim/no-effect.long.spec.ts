@@ -1,10 +1,10 @@
-// `simulate` and `sim run` name the scripted steps that had no effect, and still pass.
+// `simulate` and `sim run` name the scripted steps that had no effect, and do not pass.
 import { createMachine } from 'xstate';
 import { defineKind } from '../../index.ts';
-import { parseScenario, type ScenarioSpec, simulate } from '../../lab/index.ts';
-import { scenarioOutcome } from '../../lab/reports/build.ts';
+import type { ScenarioSpec } from '../../lab/index.ts';
 import { add, journalKind, STREAMS } from '../support/journal.ts';
 import { workload } from './support/apps.ts';
+import { simulationOf } from './support/scenarios.ts';
 
 const Door = defineKind({
   kind: 'Door',
@@ -26,28 +26,16 @@ const publish = (subject: string, data: object, headers = {}) => ({
   headers,
 });
 
-async function warningsOf(spec: object, seeds = 1) {
-  const scenario = parseScenario({ duration: '30s', streams: STREAMS, ...spec } as ScenarioSpec);
-  const { passed, summary, results } = await simulate({
+async function gapsOf(spec: object, seeds = 1) {
+  const scenario = { duration: '30s', streams: STREAMS, ...spec } as ScenarioSpec;
+  const { verdict, gaps } = await simulationOf({
     manifests: [web],
     definitions: [Door, Journal],
     scenario,
     seeds,
   });
-  const { gaps: warnings } = scenarioOutcome(
-    {
-      scenario,
-      world: 'simulation',
-      elapsedMs: 0,
-      warnings: [],
-      runs: results,
-      failures: [],
-    },
-    {},
-  ).result;
-  expect(summary.split('\n').slice(1)).toEqual(warnings.map((one) => `warning: ${one}`));
-  expect([passed, results[0]!.warnings]).toEqual([true, []]);
-  return warnings;
+  expect(verdict).toBe(gaps.length > 0 ? 'untested' : 'passed');
+  return gaps;
 }
 
 test('names each step without an effect, and no other', async () => {
@@ -81,7 +69,7 @@ test('names each step without an effect, and no other', async () => {
     [send('lock'), 'ended before it started'],
   ];
   const named = steps.map(([step], at) => ({ ...step, name: `s${at}` }));
-  expect(await warningsOf({ faults: [{ type: 'serial', at: '0s', steps: named }] })).toEqual(
+  expect(await gapsOf({ faults: [{ type: 'serial', at: '0s', steps: named }] })).toEqual(
     steps.flatMap(([{ type }, reason], at) =>
       reason ? expect.stringMatching(`^${type} \\(s${at}\\) had no effect: .*${reason}`) : [],
     ),
@@ -90,12 +78,12 @@ test('names each step without an effect, and no other', async () => {
 
 test('counts the seeds in which a step came too early, unless a random group drew it', async () => {
   const open = { ...send('open'), at: '15s' };
-  expect(await warningsOf({ faults: [open, send('lock')] }, 6)).toEqual([
+  expect(await gapsOf({ faults: [open, send('lock')] }, 6)).toEqual([
     expect.stringMatching(/^send \(spec.faults\[1\]\) had no effect in [1-5] of 6 seeds/),
   ]);
-  expect(
-    await warningsOf({ faults: [open, { type: 'random', count: 1, steps: [send('lock')] }] }, 6),
-  ).toEqual([]);
+  expect(await gapsOf({ faults: [open, { type: 'random', count: 1, steps: [send('lock')] }] }, 6)).toEqual(
+    [],
+  );
 });
 
 test('a step whose reply is lost still counts as effective', async () => {
@@ -110,5 +98,5 @@ test('a step whose reply is lost still counts as effective', async () => {
     { type: 'message-loss', at: '0s', duration: '1m', percent: 20 },
     { type: 'serial', at: '0s', steps },
   ];
-  expect(await warningsOf({ duration: '3m', faults }, 4)).toEqual([]);
+  expect(await gapsOf({ duration: '3m', faults }, 4)).toEqual([]);
 });

@@ -1,14 +1,9 @@
 // Users' kinds in `simulate`: faults in invocations, repeated and counted work, streams and deploys.
+
 import { assign, fromPromise, setup } from 'xstate';
 import { defineKind, invocationOf, renameStates, withRetry } from '../../index.ts';
-import {
-  checkDeterminism,
-  eventually,
-  parseScenario,
-  type RunCode,
-  runSeed,
-  type ScenarioSpec,
-} from '../../lab/index.ts';
+import { checkDeterminism, eventually, type RunCode, runSeed, type ScenarioSpec } from '../../lab/index.ts';
+import { troupeScenario } from '../support/troupe-scenario.ts';
 
 const ORDER = { apiVersion: 'example.dev/v1', kind: 'Order', metadata: { name: 'first' } };
 const CONFIRM = { type: 'send', object: 'order/first', event: { type: 'confirm' }, at: '1s' } as const;
@@ -47,7 +42,13 @@ const paid = eventually('paid', (cluster) => cluster.actorState('Order', 'first'
 
 function optionsOf(spec: ScenarioSpec, code: RunCode, objects = [ORDER]) {
   const defaults = { cluster: { nodes: 1 }, duration: '20s', steps: [CONFIRM] };
-  return { objects, scenario: parseScenario({ ...defaults, ...spec }), seed: 1, invariants: [paid], ...code };
+  return {
+    objects,
+    scenario: troupeScenario({ ...defaults, ...spec }),
+    seed: 1,
+    invariants: [paid],
+    ...code,
+  };
 }
 
 const run = (spec: ScenarioSpec, shape?: Shape) => runSeed(optionsOf(spec, { definitions: [order(shape)] }));

@@ -11,14 +11,14 @@ import {
   simulate,
 } from '../../lab/index.ts';
 import { app, object } from './support/apps.ts';
-import { run } from './support/scenarios.ts';
+import { run, simulationOf } from './support/scenarios.ts';
 
 test('a failure shrinks to the faults that it needs, is explained and grouped, and replays', async () => {
-  const simulation = await simulate({
+  const simulation = await simulationOf({
     manifests: app('web', 2),
     seeds: 2,
     scenario: {
-      cluster: { nodes: 2, hosts: 1 },
+      cluster: { nodes: 2, hosts: 1, profile: 'troupe' },
       duration: '70s',
       faults: [
         { type: 'message-duplication', percent: 5 },
@@ -35,7 +35,7 @@ test('a failure shrinks to the faults that it needs, is explained and grouped, a
   expect(example.steps.map(({ type }) => type)).toEqual(['node-kill', 'node-pause']);
   expect(example.explanation.length).toBeLessThan(14);
   expect(() => assertPassed(simulation)).toThrow(
-    /fault node-kill hit n1.*from h1 → Node n1: silent.*0 ready endpoints.*violated service-available.*pod-kill \(spec.faults\[4\]\) never hit/s,
+    /fault node-kill hit n1.*from h1 → Node n1: silent.*0 ready endpoints.*violated service-available/s,
   );
   expect(await replay(JSON.parse(JSON.stringify(example.replay)))).toEqual(example);
   expect(simulation.results[0]!.traceHash).not.toBe(simulation.results[1]!.traceHash);
@@ -69,7 +69,7 @@ describe("a user's kind", () => {
   };
 
   test('an effect that is not idempotent is found', async () => {
-    const { summary, failures, divergence } = await simulate({ ...options, setup: carrier(false) });
+    const { summary, failures, divergence } = await simulationOf({ ...options, setup: carrier(false) });
     expect(summary).toMatch(/ran effect ship of Order default\/first.*ran effect ship.*violated ships once/s);
     expect(divergence).toBeUndefined();
     await expect(replay(failures[0]!.example.replay!)).rejects.toThrow(
@@ -78,19 +78,19 @@ describe("a user's kind", () => {
     assertPassed(await simulate({ ...options, seeds: [failures[0]!.example.seed], setup: carrier(true) }));
   });
 
-  test('shrinking keeps user steps, and an effect that waits for real I/O gets a warning', async () => {
+  test('shrinking keeps user steps, and an effect that waits for real I/O is a gap', async () => {
     const stuck = { ...Order, effects: { ...Order.effects, ship: () => new Promise<undefined>(() => {}) } };
     const shipped = eventually('shipped', (cluster) => cluster.actorState(Order, 'first') === 'shipped', {
       within: 1,
     });
-    const { summary, failures } = await simulate({
+    const { summary, failures } = await simulationOf({
       ...options,
       seeds: 1,
       definitions: [stuck],
       invariants: [shipped],
     });
     expect(failures[0]!.example.steps.map(({ type }) => type)).toEqual(['send']);
-    expect(summary).toContain('warning: effect ship of Order waits outside the simulation');
+    expect(summary).toContain('Not tested: effect ship of Order waits outside the simulation');
   });
 
   test('an operator converges while faults are injected into its pods', async () => {
@@ -102,7 +102,7 @@ describe("a user's kind", () => {
 
   test('nondeterminism is reported at the first differing step', async () => {
     let calls = 0;
-    const { passed, divergence } = await simulate({
+    const { passed, divergence } = await simulationOf({
       ...options,
       seeds: 1,
       definitions: [shipping(() => `parcel-${calls++}`)],
@@ -115,7 +115,7 @@ describe("a user's kind", () => {
 });
 
 test('the default mix fails a single replica, and passes three', async () => {
-  const { failures } = await simulate({ manifests: app('web', 1), seeds: 5, shrink: false });
+  const { failures } = await simulationOf({ manifests: app('web', 1), seeds: 5, shrink: false });
   expect(failures.map(({ violation }) => violation.invariant)).toEqual(['service-available']);
   assertPassed(await simulate({ manifests: app('web', 3), seeds: [failures[0]!.example.seed] }));
 });

@@ -120,7 +120,7 @@ test('a limited user sees only what the roles allow, and loses access when the b
 
 async function failingSeed(flags: string, report: string): Promise<string> {
   const run = installed.run(installed.bin, ...`sim run ${flags} --report ${report}`.split(' '));
-  await expect(run).rejects.toThrow('VIOLATED');
+  await expect(run).rejects.toThrow('Found: ');
   return join(
     report,
     readdirSync(join(installed.directory, report)).find((name) => name.startsWith('seed-'))!,

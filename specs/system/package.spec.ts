@@ -57,14 +57,14 @@ test('troupe/lab shares its code with troupe', async () => {
   const states = { on: { after: { 20000: 'off' } }, off: {} };
   const machine = createMachine({ context: ({ input }) => input, initial: 'on', states });
   const Lamp = defineKind({ group: 'example.dev', version: 'v1', kind: 'Lamp', spec: UnknownRecord, machine });
-  const { summary } = await simulate({
+  const simulation = simulate({
     manifests: { apiVersion: 'example.dev/v1', kind: 'Lamp', metadata: { name: 'desk' }, spec: {} },
     scenario: { duration: '1m' },
     definitions: [Lamp],
     invariants: [always('lit', (cluster) => cluster.actorState(Lamp, 'desk') !== 'off')],
     seeds: 1,
   });
-  assert.match(summary, /violated lit/);
+  await assert.rejects(simulation, /violated lit/);
 }, 60_000);`;
 
 /** Uses the dependencies that load on demand. */

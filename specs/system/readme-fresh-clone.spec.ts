@@ -119,7 +119,7 @@ describe.each(['first', 'second'])('the %s time', (time) => {
     for (const command of FAILURES.split('\n')) outputs.push(await shell(command, 1));
     expect(outputs).toEqual([
       expect.stringContaining('pdb-blocks-drain'),
-      expect.stringContaining('VIOLATED service-available'),
+      expect.stringContaining('violated service-available'),
     ]);
   });
 });

@@ -59,7 +59,7 @@ test('the guide finds, shrinks and fixes three mistakes', async () => {
     else if (language === 'yaml') expect(read(`${/name: ([\w-]+)/.exec(block)![1]}.yaml`)).toBe(block);
     // Seeds and times change with Troupe's own messages.
     if (language === 'text')
-      for (const phrase of block.match(/VIOLATED.*|shrunk to \d+/g)!) expect(printed).toContain(phrase);
+      for (const phrase of block.match(/Found: .*|shrunk to \d+/g)!) expect(printed).toContain(phrase);
     if (language === 'diff') {
       const [before, after] = [/(?<=^-).*/gm, /(?<=^\+).*/gm].map((side) => block.match(side)!.join('\n'));
       write('payment.ts', read('payment.ts').replace(before!, after!));
@@ -189,14 +189,14 @@ test('reports escape user text and omit Secret values, and the HTML report loads
     expect(text).toContain('password');
     expect(text).not.toMatch(new RegExp(`hunter22|${btoa('hunter22')}`));
   }
-  expect(stdout).toContain('pod-kill (spec.faults[1]) never hit');
+  expect(stdout).toMatch(/^pod-kill .* never hit$/m);
   expect((await expectExit(2, 'sim replay page/seed-1.json')).stderr).toContain('needs --module');
 
   const browser = await launchBrowser();
   try {
     const url = pathToFileURL(at('page/report.html')).href;
     const { page, errors, requests } = await openPage(browser, url);
-    expect(await page.locator('h1').textContent()).toBe(`${markup} FAIL`);
+    expect(await page.locator('h1').textContent()).toBe(`FAIL ${markup}`);
     expect(await page.locator('img, script').count()).toBe(0);
     const track = (await page.locator('.timeline-track').first().boundingBox())!;
     for (const label of ['Fault', 'Unavailable', 'Ready but not serving']) {

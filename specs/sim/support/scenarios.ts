@@ -1,13 +1,18 @@
 // Shorthands for specs that run one seed of a small scenario.
+
 import {
-  parseScenario,
   runSeed,
   type ScenarioSpec,
   type SeedOptions,
   type SimResult,
+  type SimulateOptions,
+  type Simulation,
+  simulate,
+  TestError,
   type TraceEvent,
 } from '../../../lab/index.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { troupeScenario } from '../../support/troupe-scenario.ts';
 
 export function run(
   objects: readonly KubeObject[],
@@ -17,7 +22,7 @@ export function run(
   const defaults = { cluster: { nodes: 2, hosts: 1 }, duration: '30s', invariants: [{ type: 'converges' }] };
   return runSeed({
     objects,
-    scenario: parseScenario({ ...defaults, ...spec } as ScenarioSpec),
+    scenario: troupeScenario({ ...defaults, ...spec } as ScenarioSpec),
     seed: 1,
     record: true,
     ...options,
@@ -32,6 +37,13 @@ export function runOnKubernetes(
   const defaults = { duration: '15m', setupTimeout: '3m', endAfterSteps: true, invariants: [] };
   const layout = { hosts: 1, profile: 'kubernetes', ...cluster };
   return run(objects, { ...defaults, ...spec, cluster: layout }, { record: false, snapshot: true });
+}
+
+/** The result of `simulate`, whatever its verdict. */
+export function simulationOf(options: SimulateOptions): Promise<Simulation> {
+  return simulate(options).catch((error) =>
+    error instanceof TestError ? error.report : Promise.reject(error),
+  );
 }
 
 /** The events since the start of the fault phase. */

@@ -1,13 +1,14 @@
 // A simulated world with two hosts, for specs that inject and heal each fault explicitly.
+
 import type { FaultTarget, WorldFault } from '../../../lab/engine/world.ts';
-import { parseScenario } from '../../../lab/index.ts';
 import { SimWorld } from '../../../lab/sim/world.ts';
+import { troupeScenario } from '../../support/troupe-scenario.ts';
 
 export class ScriptedWorld extends SimWorld {
   readonly partitioned = new Map<string, () => void>();
 
   constructor(seed: number, nodes: number) {
-    super(parseScenario({ cluster: { nodes, hosts: 2, zones: 0 } }), seed);
+    super(troupeScenario({ cluster: { nodes, hosts: 2, zones: 0 } }), seed);
   }
 
   /** Returns the function that heals the fault. */

@@ -1,11 +1,12 @@
 // Runs one seed against Troupe itself, with random workloads, user steps and faults of most types. It checks client
 // watches, request outcomes, and the kernel's invariants at every commit. The cluster must converge after any
 // combination of faults.
+
 import type { ActorRecord } from '../../../actors/runtime/index.ts';
 import { Order } from '../../../examples/kinds/order.ts';
 import { hasCondition } from '../../../lab/engine/objects.ts';
 import { runScenario } from '../../../lab/engine/run.ts';
-import { always, eventually, parseScenario, type ScenarioSpec } from '../../../lab/index.ts';
+import { always, eventually, type ScenarioSpec } from '../../../lab/index.ts';
 import type { SimProcess } from '../../../lab/sim/process.ts';
 import { CLUSTER } from '../../../lab/sim/trace.ts';
 import { SimWorld } from '../../../lab/sim/world.ts';
@@ -13,6 +14,7 @@ import { seededRandom } from '../../../messaging/memory/index.ts';
 import type { Entry, Random } from '../../../messaging/ports.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { troupeScenario } from '../../support/troupe-scenario.ts';
 import { app, budget, CLAIM, DISK, MOUNTED, object, PROBED, service, template, workload } from './apps.ts';
 import { History } from './history.ts';
 import { Invariants } from './invariants.ts';
@@ -176,7 +178,7 @@ export async function selfTest(seed: number): Promise<{ failure?: string; world:
   const random = seededRandom(`self-test ${seed}`);
   const workloads = drawWorkloads(random);
   const objects = workloads.flatMap((one) => one.objects);
-  const scenario = parseScenario({
+  const scenario = troupeScenario({
     cluster: { nodes: 2 + random.below(2), hosts: 1 + random.below(3) },
     duration: '75s',
     images: [

@@ -1,6 +1,8 @@
 // Installs, upgrades and rolls back a release with the `release` step.
+
 import { withField } from '../../../lab/check/patch.ts';
-import { parseScenario, runSeed } from '../../../lab/index.ts';
+import { runSeed } from '../../../lab/index.ts';
+import { troupeScenario } from '../troupe-scenario.ts';
 import type { Action } from './real-helm.ts';
 import { NAMESPACE } from './releases.ts';
 
@@ -23,7 +25,7 @@ export async function simulateRelease(from: object[], to: object[], serverSide: 
   const cluster = { profile: 'kubernetes', nodes: 1, hosts: 1 } as const;
   const { violation, snapshot } = await runSeed({
     objects: [{ apiVersion: 'v1', kind: 'Namespace', metadata: { name: NAMESPACE } }],
-    scenario: parseScenario({ cluster, steps, duration: '1h', endAfterSteps: true, invariants: [] }),
+    scenario: troupeScenario({ cluster, steps, duration: '1h', endAfterSteps: true, invariants: [] }),
     seed: 1,
     snapshot: true,
   });

@@ -84,7 +84,7 @@ test.each([
     capacity: { pods: '110' },
   });
   expect(JSON.stringify(fork)).not.toMatch(new RegExp(`hunter22|${btoa('hunter22')}`));
-  const scenario = parseScenario({ duration: '1s' }, 'fork', { nodes: fork.nodes });
+  const scenario = parseScenario({ duration: '1s' }, 'fork', { nodes: fork.nodes, profile: 'troupe' });
   const result = await runSeed({ objects: fork.objects, scenario, seed: 1, definitions });
   expect(result.violation).toBeUndefined();
   expect(result.timeline.pods).toHaveLength(4);

@@ -27,7 +27,7 @@ test('fills in defaults, expands short forms and converts durations', () => {
   );
   expect(scenario).toStrictEqual({
     name: 'test',
-    cluster: { nodes: [{ name: 'n1' }, { name: 'n2' }], hosts: 2, zones: 3 },
+    cluster: { nodes: [{ name: 'n1' }, { name: 'n2' }], hosts: 2, zones: 3, profile: 'kubernetes' },
     durationMs: 600_000,
     images: [{ image: 'shop', startTimeMs: 1_500, dependsOn: ['default/db', 'data/cache'] }],
     steps: [
@@ -62,17 +62,27 @@ test('fills in defaults, expands short forms and converts durations', () => {
     ],
     invariants: [
       { id: 'spec.invariants[0]', type: 'service-available', service: 'default/shop', maxGapMs: 90_000 },
+      { id: 'defaults[0]', type: 'service-available', except: ['default/shop'], maxGapMs: 60_000 },
+      ...defaultScenario().invariants.slice(1),
     ],
   });
 });
 
-test('the default scenario checks availability, convergence, drains and repeated work', () => {
+test('the default scenario checks availability, convergence, drains, repeated work and Jobs', () => {
   expect(defaultScenario().invariants.map(({ type }) => type)).toEqual([
     'service-available',
     'converges',
     'drains-finish',
     'work-once',
+    'jobs-succeed',
   ]);
+});
+
+test('an invariant replaces the default of its type, and an empty list all of them', () => {
+  const { invariants } = parse('invariants: [{type: converges, within: 1s}]');
+  expect(invariants).toHaveLength(5);
+  expect(invariants.filter(({ type }) => type === 'converges')).toMatchObject([{ withinMs: 1_000 }]);
+  expect(parse('invariants: []').invariants).toEqual([]);
 });
 
 test('the reference has a valid example, and lists every fault and invariant', () => {

@@ -1,10 +1,12 @@
 // Root causes, found from a Deployment or Service of a simulated cluster, by the library, the dashboard and the lab.
+
 import { type Cluster, startCluster } from 'troupe';
 import { explain } from '../../../client/causes.ts';
 import { Feed } from '../../../dashboard/server/feed.ts';
-import { parseScenario, runSeed } from '../../../lab/index.ts';
+import { runSeed } from '../../../lab/index.ts';
 import { diagnoseLive, isFailure } from '../../../schemas/diagnosis/diagnose.ts';
 import { natsObject } from '../../support/jetstream-objects.ts';
+import { troupeScenario } from '../../support/troupe-scenario.ts';
 
 const object = (apiVersion: string, kind: string, name: string, more: object) => ({
   apiVersion,
@@ -170,7 +172,7 @@ test('the dashboard shows a stuck rollout as a problem, with its root cause', as
 
 test("a simulation's explanation names the root cause", async () => {
   const spec = { duration: '10s', setupTimeout: '30s', cluster: { nodes: 1, hosts: 1 } };
-  const scenario = parseScenario(spec, 'case');
+  const scenario = troupeScenario(spec, 'case');
   const objects = [app('secret', ...mounting({ secret: { secretName: 'serving-cert' } }))];
   const { explanation } = await runSeed({ objects, scenario, seed: 1 });
   expect(explanation.join('\n')).toContain('FailedMount: Secret "serving-cert" does not exist');
