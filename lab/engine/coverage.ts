@@ -68,7 +68,7 @@ function hasWorkload(
 ): boolean {
   // Without the user's code, nothing reconciles an object whose kind only a manifest defines.
   const isDeclared = ({ kind }: KubeObject): boolean =>
-    manifests.some((one) => one.kind === 'CustomResourceDefinition' && one.spec?.names?.kind === kind);
+    manifests.some((one) => one.kind === 'CustomResourceDefinition' && Object(one.spec?.names).kind === kind);
   return (
     run.timeline.pods.some(({ pod }) => !pod.startsWith(`${OTHER_WORK_NAMESPACE}/`)) ||
     run.steps.some(({ type }) => type === 'send' || type === 'publish') ||
