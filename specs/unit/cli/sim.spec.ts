@@ -30,7 +30,7 @@ test.each([
     'invalid argument "k8s" for "--profile" flag: must be troupe or kubernetes',
   ],
   ['sim run -f app.yaml --as-of 5', '--as-of requires --from-cluster'],
-  ['sim run -f app.yaml --report package.json', 'cannot write to the report directory'],
+  ['sim run -f app.yaml --report package.json', 'invalid argument for "--report" flag: cannot write'],
   ['sim run -f broken.yaml', 'error parsing broken.yaml: line '],
   ['sim run -f nameless.yaml', 'nameless.yaml:3: metadata.name: '],
   ['sim run -f app.yaml --scenario typo.yaml', 'typo.yaml:6: spec.faults[0].type: Unsupported value'],
