@@ -206,6 +206,18 @@ class RunControl {
   };
 }
 
+async function recover(
+  world: LabWorld,
+  monitor: Monitor,
+  jobs: JobWatch | undefined,
+  signal: AbortSignal,
+): Promise<void> {
+  monitor.startRecovery();
+  if (jobs) await waitForJobs(jobs, world, signal);
+  await settle(world, RECOVERY_MS, signal);
+  while (!signal.aborted && !monitor.isSatisfied) await world.clock.sleep(POLL_MS, signal);
+}
+
 async function runFaults(
   world: LabWorld,
   options: RunOptions,
@@ -252,10 +264,7 @@ async function runFaults(
   await healed;
   if (!run.signal.aborted) {
     onPhase?.('recovery');
-    monitor.startRecovery();
-    if (checksJobs(scenario)) await waitForJobs(jobs, world, run.signal);
-    await settle(world, RECOVERY_MS, run.signal);
-    while (!run.signal.aborted && !monitor.isSatisfied) await clock.sleep(POLL_MS, run.signal);
+    await recover(world, monitor, checksJobs(scenario) ? jobs : undefined, run.signal);
   }
   monitor.stop();
   run.abort();
@@ -264,17 +273,15 @@ async function runFaults(
   signal?.throwIfAborted();
   if (run.errors.length > 0) throw run.errors[0];
   const endMs = run.violation?.atMs ?? Math.round(elapsedMs());
-  const steps = scheduler.results(endMs);
+  const [steps, { timeline }] = [scheduler.results(endMs), monitor];
   const violation =
     run.violation ?? unfinishedExec(steps, endMs) ?? errorRateViolation(scenario, services ?? [], endMs);
   return {
     endMs,
     steps,
-    timeline: monitor.timeline,
+    timeline,
     findings: [...accepted.values()],
-    gaps: violation
-      ? []
-      : [...scheduler.gaps, ...coverageGaps(world, options, { steps, timeline: monitor.timeline })],
+    gaps: violation ? [] : [...scheduler.gaps, ...coverageGaps(world, options, { steps, timeline })],
     warnings: [...scheduler.warnings],
     ...(services && { services }),
     ...(violation && { violation }),

@@ -48,9 +48,10 @@ export function RunTimeline({ run }: { readonly run: RunResult }): VNode | null 
 
 function Failure({ failure }: { readonly failure: FailureReport }): VNode {
   const { seeds, example, repeat } = failure;
+  const [, ...laterLines] = example.violation!.message.split('\n');
   return (
     <>
-      {example.violation?.message.includes('\n') && <p class="message">{example.violation.message}</p>}
+      {laterLines.length > 0 && <p class="message">{laterLines.join('\n')}</p>}
       {example.violation?.cause && (
         <p>
           <strong>Cause:</strong> {example.violation.cause}

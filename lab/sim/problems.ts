@@ -50,7 +50,8 @@ function idleNodeGaps(scenario: Scenario, { steps, timeline }: RunResult): RunPr
       .flatMap(({ stepId, spans }) => (stepId === step.id ? spans : []))
       .map(({ target }) => target);
     if (nodes.length === 0 || timeline.pods.some(({ node }) => nodes.includes(node))) return [];
-    const text = `hit only ${[...new Set(nodes)].join(', ')}, where no pod ran. Target a workload, as in {kind: Pod, selector: app=web}`;
+    const advice = 'Target a workload, as in {kind: Pod, selector: app=web}';
+    const text = `hit only ${[...new Set(nodes)].join(', ')}, where no pod ran. ${advice}`;
     return stepGap('idle-node', step, text);
   });
 }

@@ -55,7 +55,8 @@ export const SEED_OPTIONS = fields<SeedOptions>({
 });
 
 /**
- * It gives no verdict: the result has the violation, the findings and the gaps. Errors: `BAD_REQUEST` for an option; those of the API for a manifest,
+ * It gives no verdict: the result has the violation, the findings and the gaps.
+ * Errors: `BAD_REQUEST` for an option; those of the API for a manifest,
  * with `details.objectIndex`; `INVALID` for the scenario, with `details.causes`.
  */
 export async function runSeed(options: SeedOptions): Promise<SimResult> {

@@ -199,7 +199,11 @@ const SECTIONS: readonly Section[] = [
     types: ['library/connect.ts HostKindsOptions', 'library/actors/options.ts ServeOptions'],
     base: 'connect',
   },
-  { title: 'simulate', table: SIMULATE_OPTIONS, types: ['lab/sim/simulate.ts SimulateOptions', ...CODE] },
+  {
+    title: 'simulate',
+    table: SIMULATE_OPTIONS,
+    types: ['lab/sim/simulate.ts SimulateOptions', 'lab/reports/verdict.ts VerdictOptions', ...CODE],
+  },
   { title: 'runSeed, checkDeterminism', table: SEED_OPTIONS, types: SEED },
   { title: 'replay, shrink', table: REPLAY_OPTIONS, types: SEED },
   {

@@ -155,6 +155,7 @@ const MESSAGE_READERS = [
   'cli/volumes/catalog.ts',
   // As in Kubernetes, only the message of a Killing Event says that a probe has failed.
   'lab/machines/scenario/exit-causes.ts',
+  'lab/sim/problems.ts',
   // Some errors of fetch, pg, ioredis and NATS have no code.
   'lab/machines/testing/no-answer.ts',
   // It removes a container's log from a message, which can be wrapped in that of a user's error.
