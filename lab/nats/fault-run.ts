@@ -48,7 +48,7 @@ async function judge(
 ): Promise<NatsRunResult> {
   const { id, type, description } = fault;
   const watch = scope.tracesFaults ? 'strace' : undefined;
-  const mode = { fault, watch, compensatesOverload: true, waitsForFault: attempt > 1 };
+  const mode = { fault, watch, compensatesOverload: true, waitsForFault: attempt > 1 } as const;
   const run = new NatsRun(settings, scope, mode);
   const ending = await performSteps(run, baseline.references)
     .catch((error: unknown) => {

@@ -277,7 +277,7 @@ describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
 
 test('a field that holds the whole input of a machine has no declared type', () => {
   const child = machineOf(({ input }: any) => ({ id: input, next: input + 1, cents: input.cents ?? 0 }));
-  const machine = createMachine({}, { actors: { child, retried: withRetry(child) } });
+  const machine = createMachine({}, { actors: { child, retried: withRetry(child as never) } });
   expect((defineKind({ kind: 'Order', machine }) as any).fields().types).toMatchObject({
     'child/id': '',
     'child/next': '',
