@@ -44,6 +44,21 @@ const BROKEN_RELEASE = {
     invariants: [{ type: 'converges', within: '10s' }],
   },
 };
+const OTHER_SERVICE = {
+  manifests: [...app('web', 1), ...app('db', 3)],
+  spec: { invariants: [{ type: 'service-available', service: 'db', maxGap: '5m' }] },
+};
+const NO_SERVICE = {
+  manifests: app('web', 1).slice(1),
+  spec: { invariants: [{ type: 'service-available' }] },
+};
+const RESTART = {
+  ...TWIN,
+  spec: {
+    faults: [{ type: 'rollout', object: 'deployment/web', at: '1s' }],
+    invariants: [{ type: 'error-rate' }],
+  },
+};
 
 // biome-ignore format: a table
 const MISTAKES: [string, Setup, number, string][] = [
@@ -61,19 +76,19 @@ const MISTAKES: [string, Setup, number, string][] = [
   ['no workload', { ...fault({ target: {} }), manifests: [config] }, UNTESTED, 'Pass the manifests of a workload'],
   ['no check', { spec: { invariants: [] } }, UNTESTED, 'nothing was checked'],
   ['only an unrelated check', { spec: { invariants: [{ type: 'converges' }] } }, FAILED, 'has no ready endpoint'],
-  ['only a check of another Service', { manifests: [...app('web', 1), ...app('db', 3)], spec: { invariants: [{ type: 'service-available', service: 'db', maxGap: '5m' }] } }, FAILED, 'default/web has no ready'],
+  ['only a check of another Service', OTHER_SERVICE, FAILED, 'default/web has no ready'],
   ['a check of a wrong Service', checking({ type: 'service-available', service: 'wbe' }), INVALID, 'no Service default/wbe'],
   ['a check without its budget', checking({ type: 'disruption-budgets' }), UNTESTED, 'no PodDisruptionBudget'],
   ['a check of a wrong effect', checking({ type: 'effect-count', effect: 'chrage', max: 1 }), UNTESTED, 'chrage never ran'],
   ['a check that allows everything', checking({ type: 'error-rate', maxPercent: 100 }), UNTESTED, 'could not fail'],
-  ['a check without a Service', { manifests: app('web', 1).slice(1), spec: { invariants: [{ type: 'service-available' }] } }, UNTESTED, 'no Service has a selector'],
+  ['a check without a Service', NO_SERVICE, UNTESTED, 'no Service has a selector'],
   ['a Service that never served', { manifests: [...TWIN.manifests, ...app('db', 0)] }, UNTESTED, 'default/db was never available'],
   ['a Service with a wrong selector', { manifests: [service('wbe'), ...app('web', 1).slice(1)] }, FAILED, 'selects no pod'],
   ['a wrong image', { ...TWIN, spec: { images: [{ image: 'wbe', startTime: '5m' }] } }, UNTESTED, 'no container used "wbe"'],
   ['a wrong name to accept', { accept: ['unavailable:default/wbe'] }, FAILED, 'did not occur'],
   ['a failed Job', FAILED_JOB, FAILED, 'Job default/migrate failed'],
   ['an exit without a fault', KILLED_BY_PROBE, FAILED, 'killed by its liveness probe'],
-  ['no preStop hook', { ...TWIN, spec: { faults: [{ type: 'rollout', object: 'deployment/web', at: '1s' }], invariants: [{ type: 'error-rate' }] } }, FAILED, 'were refused'],
+  ['no preStop hook', RESTART, FAILED, 'were refused'],
 ];
 
 const directory = mkdtempSync(join(tmpdir(), 'troupe-mistakes-'));
