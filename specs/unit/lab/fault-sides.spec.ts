@@ -51,7 +51,7 @@ async function schedule(step: StepSpec, seed = 1) {
   scheduler.add(plan);
   await scheduler.run(plan);
   expect(onError).not.toHaveBeenCalled();
-  return { calls, warnings: [...scheduler.warnings] };
+  return { calls, gaps: scheduler.gaps.map(({ message }) => message) };
 }
 
 test.each<[StepSpec, string[], string[]]>([
@@ -68,10 +68,10 @@ test.each<[StepSpec, string[], string[]]>([
   expect((await schedule(step)).calls).toMatchObject([{ targets, peers }]);
 });
 
-test('a fault whose peers match nothing warns, and does not apply to all traffic', async () => {
+test('a fault whose peers match nothing is a gap, and does not apply to all traffic', async () => {
   expect(await schedule({ type: 'network-loss', peers: 'gone' })).toEqual({
     calls: [],
-    warnings: ['network-loss (spec.steps[0]) found no peer other than its targets'],
+    gaps: ['network-loss (spec.steps[0]) found no peer other than its targets. Check its peers'],
   });
 });
 
