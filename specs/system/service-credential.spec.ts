@@ -1,5 +1,4 @@
 // `troupe credential create`, on a real nats-server: what a service can do with the credential, and what it cannot.
-
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { credsAuthenticator, connect as dial, type NatsConnection } from '@nats-io/transport-node';
