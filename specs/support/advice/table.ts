@@ -201,7 +201,6 @@ export const NOT_COMMANDS = [
   'daemon/node/embedded-computer.ts: command',
   'daemon/gateway/certificates.ts',
   'daemon/nats-server/trust-files.ts',
-  'lab/reports/check-junit.ts',
 ];
 
 /** The operands that the reader adds to these commands, from the message or the task at hand. */

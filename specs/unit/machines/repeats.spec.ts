@@ -1,5 +1,6 @@
 // A repeated request gets the first outcome, never one that is computed from its own body or that of another type.
 import { assign, createMachine } from 'xstate';
+import { ALLOWED_BYTES } from '../../../actors/resources/kinds/request-ids.ts';
 import { RECEIPT_LIMITS } from '../../../actors/runtime/activation/receipt-pages.ts';
 import { DEFAULT_KEY_RETENTION, recordIn } from '../../../actors/runtime/index.ts';
 import { defineKind, refuse } from '../../../index.ts';
@@ -110,6 +111,7 @@ test('the reply after a wait outlives an owner that gets no further event', asyn
 
 test('replies beyond the limit are left to history, and refuse no request', async () => {
   injectLimits(DEFAULT_KEY_RETENTION, { maxBytes: 1_000 });
+  injectLimits(ALLOWED_BYTES, { min: 1_000 });
   const { ask } = await start();
   const add = (id: number, cents: number) => ask({ type: 'add', cents, note: 'n'.repeat(600) }, `id-${id}`);
   for (const id of [1, 2, 3, 4, 4]) expect(await add(id, 1)).toMatchObject({ cents: 1, total: id });
