@@ -7,7 +7,7 @@ export class NoAnswerError extends Error {
   override readonly name = 'NoAnswerError';
 }
 
-/** The name or class of the error. */
+/** The name of the error, of its class, or of a class that this extends. */
 const NAMES = new Set([
   'NoAnswerError',
   ...['TimeoutError', 'AbortError'],
@@ -15,9 +15,10 @@ const NAMES = new Set([
   ...['ConnectionError', 'ClosedConnectionError', 'NoRespondersError'],
   // ioredis and node-redis
   ...['MaxRetriesPerRequestError', 'ClusterAllFailedError', 'SocketClosedUnexpectedlyError'],
-  ...['ConnectionTimeoutError', 'SocketTimeoutError', 'ClientOfflineError'],
+  ...['ConnectionTimeoutError', 'SocketTimeoutError', 'ClientOfflineError', 'RootNodesUnavailableError'],
   // MongoDB
-  ...['MongoNetworkError', 'MongoNetworkTimeoutError', 'MongoServerSelectionError'],
+  ...['MongoNetworkError', 'MongoServerSelectionError'],
+  ...['MongoOperationTimeoutError', 'MongoWaitQueueTimeoutError'],
 ]);
 
 const CODES = new Set([
@@ -30,8 +31,10 @@ const CODES = new Set([
   ...['TIMEOUT', 'UNAVAILABLE', 'NO_HOST', 'UNSURE'],
   // PostgreSQL: a statement has timed out, or the server is stopping or starting.
   ...['57014', '57P01', '57P02', '57P03'],
-  // Postgres.js and mysql2
-  ...['CONNECTION_CLOSED', 'CONNECT_TIMEOUT', 'PROTOCOL_CONNECTION_LOST', 'PROTOCOL_SEQUENCE_TIMEOUT'],
+  // Postgres.js
+  ...['CONNECTION_CLOSED', 'CONNECT_TIMEOUT'],
+  // mysql2
+  ...['PROTOCOL_CONNECTION_LOST', 'PROTOCOL_SEQUENCE_TIMEOUT', 'ER_SERVER_SHUTDOWN'],
 ]);
 
 /** For clients whose errors have no code. Each matches from the start, so that a rule's own message does not. */
@@ -41,6 +44,8 @@ const MESSAGES = [
   /^Connection terminated (unexpectedly|due to connection timeout)$/,
   /^(Query read timeout|timeout expired|timeout exceeded when trying to connect)$/,
   /^Client has encountered a connection error/,
+  // mysql2
+  /^Can't add new command when connection is in closed state$/,
   // ioredis, and a Redis server that is starting or has no primary
   /^(Connection is closed\.$|Command timed out$|Socket timeout\. Expecting data|Stream isn't writeable)/,
   /^(LOADING|MASTERDOWN|CLUSTERDOWN) /,
@@ -54,10 +59,15 @@ const MESSAGES = [
 export function isNoAnswer(error: unknown, depth = 0): boolean {
   if (typeof error !== 'object' || error === null || depth > MAX_CAUSES) return false;
   const { name = '', code = '', message = '', cause, errors } = error as AggregateError & { code?: string };
-  if (NAMES.has(name) || NAMES.has(error.constructor?.name) || CODES.has(code)) return true;
+  if ([name, ...classesOf(error)].some((one) => NAMES.has(one)) || CODES.has(code)) return true;
   if (MESSAGES.some((pattern) => pattern.test(message))) return true;
   const inner: unknown[] = Array.isArray(errors) && errors.length > 0 ? errors : [cause];
   return inner.every((one) => isNoAnswer(one, depth + 1));
+}
+
+function classesOf(value: object): string[] {
+  const prototype = Object.getPrototypeOf(value);
+  return prototype ? [prototype.constructor?.name, ...classesOf(prototype)] : [];
 }
 
 /** Finds the error of node:assert, chai, Vitest, Jest or `writes.check`, also if a driver has wrapped it. */

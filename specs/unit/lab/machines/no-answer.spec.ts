@@ -4,6 +4,7 @@ import { get } from 'node:http';
 import { createRequire } from 'node:module';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
+import { Client, credentials } from '@grpc/grpc-js';
 import { connect as connectNats, errors as nats } from '@nats-io/transport-node';
 import { Redis } from 'ioredis';
 import { isNoAnswer, NoAnswerError } from '../../../../lab/machines/testing/no-answer.ts';
@@ -34,6 +35,24 @@ const CLIENTS: Record<string, (port: number) => Promise<unknown>> = {
       .get('key')
       .finally(() => redis.disconnect());
   },
+  gRPC: (port) =>
+    new Promise((_, reject) => {
+      const client = new Client(`${host}:${port}`, credentials.createInsecure(), {
+        'grpc.enable_http_proxy': 0,
+      });
+      const same = (bytes: Buffer) => bytes;
+      client.makeUnaryRequest(
+        '/a/b',
+        same,
+        same,
+        Buffer.alloc(0),
+        { deadline: Date.now() + TIMEOUT_MS },
+        (error) => {
+          client.close();
+          reject(error);
+        },
+      );
+    }),
   NATS: (port) => connectNats({ servers: `${host}:${port}`, timeout: TIMEOUT_MS, reconnect: false }),
 };
 
@@ -73,6 +92,8 @@ test('a reply that breaks off is no answer', async () => {
 });
 
 const withCode = (code: string) => Object.assign(new Error('failed'), { code });
+class MongoNetworkError extends Error {}
+class PoolClearedError extends MongoNetworkError {}
 
 test.each<[unknown, boolean]>([
   [new NoAnswerError('status 503'), true],
@@ -82,6 +103,8 @@ test.each<[unknown, boolean]>([
   [new nats.RequestError('connection disconnected'), true],
   [new TroupeError('UNAVAILABLE', 'no responders'), true],
   [withCode('57P03'), true],
+  [withCode('ER_SERVER_SHUTDOWN'), true],
+  [new PoolClearedError('the pool was cleared'), true],
   [new Error('the total is 9997'), false],
   [new Error('order 7 got a timeout, and its connection closed, but it was charged'), false],
   [new TypeError("Cannot read properties of undefined (reading 'total')"), false],
