@@ -16,7 +16,9 @@ function passwordsIn(text: string): string[] {
   return [...text.matchAll(URL_PASSWORD)].flatMap(([, , password]) => [password!, percentDecoded(password!)]);
 }
 
-export function redactorOf(secrets: readonly KubeObject[]): (message: string) => string {
+export type Redactor = (message: string) => string;
+
+export function redactorOf(secrets: readonly KubeObject[]): Redactor {
   const spellings = (secrets as readonly Secret[])
     .flatMap(({ data = {} }) => Object.values(data))
     .flatMap((encoded) => {
@@ -43,8 +45,7 @@ export function redactorOf(secrets: readonly KubeObject[]): (message: string) =>
   };
 }
 
-export function redacted(result: RunResult, secrets: readonly KubeObject[]): RunResult {
-  const clean = redactorOf(secrets);
+export function redacted(result: RunResult, clean: Redactor): RunResult {
   const { violation, explanation, findings, gaps, warnings, events, logs } = result;
   const cleanProblem = (one: RunProblem): RunProblem => ({
     ...one,

@@ -20,7 +20,7 @@ export function objectOf(kind: string, name: string, ...conditions: string[]) {
 }
 
 /** The manifests have the Jobs `a` and `b`, and a Secret with the value `hunter22`. Restore the mocks afterwards. */
-export function machinelessLab(options: LabOptions = {}, exits: RunProblem[] = []) {
+export function machinelessLab(options: LabOptions = {}, exits: RunProblem[] = [], logLines: number[] = []) {
   const clock = new ManualClock();
   const objects = new ObjectIndex();
   const emitWarning = jest.spyOn(process, 'emitWarning').mockImplementation(() => {});
@@ -49,7 +49,10 @@ export function machinelessLab(options: LabOptions = {}, exits: RunProblem[] = [
     evidence: {
       markStart() {},
       redactor: () => redactorOf(SECRETS),
-      addTo: async (result: RunResult) => redacted(result, SECRETS),
+      async addTo(result: RunResult, _?: string, onWritten?: (lines: number) => void) {
+        for (const lines of logLines) onWritten?.(lines);
+        return redacted(result, redactorOf(SECRETS));
+      },
     },
     jobs: new JobWatch(objects, [objectOf('Job', 'a'), objectOf('Job', 'b')]),
     scenario: parseScenario({ cluster: { nodes: 2 }, duration: '1h', invariants: [] }, 'test'),

@@ -5,7 +5,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { labelOf } from '../../engine/objects.ts';
 import { lastLines } from '../../engine/output-tail.ts';
 import type { RunEvent, RunResult } from '../../engine/result.ts';
-import { redacted, redactorOf } from '../../reports/redaction.ts';
+import { type Redactor, redacted, redactorOf } from '../../reports/redaction.ts';
 import { type LogOutput, presentLogs } from './log-files.ts';
 import { type ObservedWorld, PodLogs } from './pod-logs.ts';
 
@@ -23,6 +23,8 @@ export class EvidenceCollector {
   /** By the Event's UID, with `atMs` on the wall clock. They are watched, because a restart of NATS loses them. */
   readonly #events = new Map<string, RunEvent>();
   #zeroMs: number | undefined;
+  /** It is kept until a Secret changes, because the cost of building it grows with their size. */
+  #redactor: Redactor | undefined;
 
   /** Call it before the manifests are applied. */
   constructor(world: ObservedWorld, { keepsLogs } = { keepsLogs: true }) {
@@ -30,9 +32,11 @@ export class EvidenceCollector {
     this.#world = world;
     this.#secrets = new Set(world.objects.list('Secret'));
     this.#logs = keepsLogs ? new PodLogs(world, signal) : undefined;
-    const unsubscribe = world.objects.onChange(
-      ({ object }) => object.kind === 'Secret' && this.#secrets.add(object),
-    );
+    const unsubscribe = world.objects.onChange(({ object }) => {
+      if (object.kind !== 'Secret') return;
+      this.#secrets.add(object);
+      this.#redactor = undefined;
+    });
     signal.addEventListener('abort', unsubscribe);
     void this.#watchEvents(world.clock.now() - PRECISION_MS);
   }
@@ -50,15 +54,12 @@ export class EvidenceCollector {
     const events = [...this.#events.values()]
       .map((event) => ({ ...event, atMs: Math.round(event.atMs - zeroMs) }))
       .sort((left, right) => left.atMs - right.atMs);
-    return this.redact({ ...result, events, ...logs });
+    return redacted({ ...result, events, ...logs }, this.redactor());
   }
 
-  redact(result: RunResult): RunResult {
-    return redacted(result, [...this.#secrets]);
-  }
-
-  redactor(): (message: string) => string {
-    return redactorOf([...this.#secrets]);
+  redactor(): Redactor {
+    this.#redactor ??= redactorOf([...this.#secrets]);
+    return this.#redactor;
   }
 
   stop(): void {

@@ -17,14 +17,23 @@ import { violationAt } from './test-steps.ts';
 import type { LabOptions } from './types.ts';
 import type { WriteChecker } from './write-checker.ts';
 
+const LINES_PER_PROGRESS = 100_000;
+
 /** With the option `report`, it also writes the files. */
 export async function judgeTest(
   test: TestRecord,
   evidence: EvidenceCollector,
-  { report: directory, title, accept, strict }: LabOptions,
+  { report: directory, title, accept, strict, onProgress }: LabOptions,
 ): Promise<Outcome<Report>> {
   const { scenario } = test.steps;
-  const result = await evidence.addTo(resultOf(test, accept), directory);
+  let shown = 0;
+  const onWritten = (lines: number): void => {
+    if (lines < shown + LINES_PER_PROGRESS) return;
+    shown = lines;
+    onProgress?.(`writing the report: ${lines} lines of logs`);
+  };
+  if (directory !== undefined) onProgress?.('writing the report');
+  const result = await evidence.addTo(resultOf(test, accept), directory, onWritten);
   const heading = { scenario, title, world: 'machines', elapsedMs: test.endMs, warnings: [] } as const;
   const outcome = singleRunOutcome(result, heading, { accept, strict });
   if (directory === undefined) return outcome;

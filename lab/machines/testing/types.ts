@@ -34,7 +34,7 @@ export interface LabOptions extends VerdictOptions {
   readonly seed?: number;
   /** Aborting it stops the lab, also while it starts. Default: none. */
   readonly signal?: AbortSignal;
-  /** Gets each line of progress while the lab starts. Default: none. */
+  /** Gets each line of progress while the lab starts, and while it writes its report. Default: none. */
   readonly onProgress?: (text: string) => void;
 }
 

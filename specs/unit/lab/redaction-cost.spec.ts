@@ -1,7 +1,9 @@
 // Redaction gives what a search for every spelling gives, and its work for a line does not grow with the Secrets.
 import { unescape as percentDecoded } from 'node:querystring';
+import { ObjectIndex } from '../../../lab/engine/objects.ts';
+import { EvidenceCollector } from '../../../lab/machines/scenario/evidence.ts';
 import { redactorOf } from '../../../lab/reports/redaction.ts';
-import { seededRandom } from '../../../messaging/memory/index.ts';
+import { ManualClock, seededRandom } from '../../../messaging/memory/index.ts';
 
 const JWT = /\beyJ[\w-]+\.[\w-]+\.[\w-]+/g;
 const URL_PASSWORD = /(:\/\/[^\s:/@]*:)([^\s/"]+)@/g;
@@ -83,4 +85,15 @@ test('the work for a line is bounded by its length, also if each line of a Secre
     expect(redact(`${line} ${rows.at(-1)}`)).toBe(`${line} <redacted>`);
     expect(workOf(() => redact(line))).toBeLessThan(2 * line.length);
   }
+});
+
+test('a lab builds its redactor again only after a Secret has changed', () => {
+  const objects = new ObjectIndex();
+  const world = { objects, clock: new ManualClock(), client: { watch: () => [] } };
+  const evidence = new EvidenceCollector(world as never, { keepsLogs: false });
+  objects.set({ key: 'key', object: secretOf('first') });
+  expect(evidence.redactor()).toBe(evidence.redactor());
+  objects.set({ key: 'key', object: secretOf('second') });
+  expect(evidence.redactor()('first, second')).toBe('<redacted>, <redacted>');
+  evidence.stop();
 });

@@ -14,7 +14,7 @@ test.each([VALUE, btoa(VALUE), JSON.stringify(VALUE), VALUE.replace('\n', ' ')])
     gaps: [{ message }],
     warnings: [message],
   } as unknown as RunResult;
-  const { violation, explanation, findings, gaps, warnings } = redacted(result, [SECRET]);
+  const { violation, explanation, findings, gaps, warnings } = redacted(result, redactorOf([SECRET]));
   const problems = [...findings, ...gaps].flatMap((one) => [one.message, ...(one.details ?? [])]);
   for (const text of [violation!.message, ...explanation, ...problems, ...warnings])
     expect(text).toMatch(/^got "?(<redacted>\s?)+"?$/);

@@ -36,6 +36,22 @@ test('a crash fails the test, unless the test accepts it or is not strict', asyn
   expect(warnings()).toEqual(['app has exited']);
 });
 
+test('a long report shows progress', async () => {
+  const report = mkdtempSync(join(tmpdir(), 'troupe-progress-'));
+  const onProgress = jest.fn();
+  const { lab } = machinelessLab(
+    { report, onProgress, strict: false },
+    [],
+    [5_000, 100_000, 105_000, 200_000],
+  );
+  await lab.stop().finally(() => rmSync(report, { recursive: true }));
+  expect(onProgress.mock.calls.flat()).toEqual([
+    'writing the report',
+    'writing the report: 100000 lines of logs',
+    'writing the report: 200000 lines of logs',
+  ]);
+});
+
 test('stop rejects with every failure, and the earliest comes first', async () => {
   const { clock, lab, set } = start();
   const writes = lab.writes({ add: async () => {}, read: () => [] });
