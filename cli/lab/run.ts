@@ -34,6 +34,7 @@ import { checkSameTopology, type LabFlags, parseLabImages, parseLabTopology } fr
 type Flags = LabFlags & RunFlags;
 
 export async function runLabScenario(session: Session, names: string[], flags: Flags): Promise<number> {
+  await prepareDelivery(flags);
   if (names.length > 0) throw new UsageError(`unexpected arguments: ${names.join(' ')}`, 'lab run');
   if (!flags.scenario) throw new UsageError('lab run needs --scenario', 'lab run');
   if (flags.nodes ?? flags.hosts)
@@ -45,7 +46,6 @@ export async function runLabScenario(session: Session, names: string[], flags: F
   const startedAt = session.clock.monotonic();
   const inputs = await readInputs(session, { ...flags, world: 'machines' });
   const { scenario } = inputs;
-  await prepareDelivery(flags);
   const warnings = [...inputs.warnings];
   if (scenario.images.length > 0) warnings.push('spec.images has no effect, because the containers are real');
   const code = moduleLoader(flags.module ?? [])();
@@ -121,7 +121,8 @@ async function runInLab(
       phase === 'faults' ? `injecting faults for ${timeLabel(scenario.durationMs)}` : 'waiting for recovery',
     );
   };
-  const options = { objects, scenario, seed, invariants, signal, onPhase };
+  const onUnsettled = (text: string): void => progress.log(printableLine(text));
+  const options = { objects, scenario, seed, invariants, signal, onPhase, onUnsettled };
   await waitForDeletions(world, options);
   const gaps: RunProblem[] = [];
   onInheritedClaim(world, (claim) => gaps.push(inheritedClaimGap(claim, target.contextFile)));

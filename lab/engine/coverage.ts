@@ -99,6 +99,13 @@ function whyItCannotFail(
       return lacks('PodDisruptionBudget');
     case 'single-writer':
       return lacks('PersistentVolumeClaim');
+    case 'jobs-succeed':
+      return (
+        !manifests.some(({ kind }) => kind === 'Job') &&
+        'the manifests and steps have no Job. Add one, or remove the invariant'
+      );
+    case 'work-once':
+      return !work && 'only troupe sim run checks it. Remove the invariant';
     case 'effect-count': {
       if (spec.max === 0) return false;
       const names = [...new Set(work?.counts().map(({ name }) => name))];

@@ -16,6 +16,7 @@ import { explain, formatMs } from './explanation.ts';
 import { checkReferences } from './input-errors.ts';
 import { builtInCheck, finalCheck } from './invariants.ts';
 import { JobWatch } from './jobs.ts';
+import { LookupWatch } from './lookups.ts';
 import { Monitor } from './monitor.ts';
 import { planSchedule } from './plan.ts';
 import { withRequestOutcomes } from './request-outcomes.ts';
@@ -30,6 +31,8 @@ const POLL_MS = 1_000;
 /** Consecutive polls that must find the cluster converged, since a controller may be about to act. */
 const STABLE_POLLS = 2;
 const SETUP_MS = 600_000;
+/** A server with a wrong port looks like one that starts slowly, so the setup only tells why it waits, and goes on. */
+const STUCK_POLLS = 15;
 /** Without a `converges` invariant, the run waits at most this long for the cluster to recover. */
 const RECOVERY_MS = 60_000;
 /** With `jobs-succeed`, the recovery waits at most this long for its Jobs. */
@@ -54,6 +57,8 @@ export interface RunOptions {
   readonly warnsOfJobs?: boolean;
   /** Heals the faults and rejects with the signal's reason. */
   readonly signal?: AbortSignal;
+  /** Gets a line for each reason that holds up the setup for long. It may contain the values of Secrets. */
+  readonly onUnsettled?: (text: string) => void;
   readonly onPhase?: (phase: 'faults' | 'recovery') => void;
   /** Called before faults are healed: at the end of the fault phase, and at a violation. */
   readonly onCheckpoint?: () => void;
@@ -71,7 +76,7 @@ export async function runScenario(world: LabWorld, options: RunOptions): Promise
   const setupMs =
     scenario.setupTimeoutMs ??
     scenario.images.reduce((sum, one) => sum + (one.pullTimeMs ?? 0) + (one.startTimeMs ?? 0), SETUP_MS);
-  const problem = await settle(world, setupMs, signal);
+  const problem = await settle(world, setupMs, signal, options.onUnsettled);
   signal?.throwIfAborted();
   checkReferences(scenario, world, kinds);
   if (problem) options.onCheckpoint?.();
@@ -121,13 +126,17 @@ export async function settle(
   world: LabWorld,
   withinMs: number,
   signal?: AbortSignal,
+  onUnsettled?: RunOptions['onUnsettled'],
 ): Promise<Problem | undefined> {
   const { clock, objects } = world;
+  let last: { message?: string; polls: number } = { polls: 0 };
   const deadline = clock.monotonic() + withinMs;
   for (let stable = 0; stable < STABLE_POLLS && !signal?.aborted; ) {
     await clock.sleep(POLL_MS, signal);
     const problem = convergenceProblem(new ClusterState(world, BUILT_IN, 0), objects);
     if (problem && clock.monotonic() >= deadline) return problem;
+    last = { message: problem?.message, polls: problem?.message === last.message ? last.polls + 1 : 1 };
+    if (problem && last.polls === STUCK_POLLS) onUnsettled?.(`still waiting: ${problem.message}`);
     stable = problem ? 0 : stable + 1;
   }
   return undefined;
@@ -229,7 +238,8 @@ async function runFaults(
   const { durationMs } = scenario;
   const startedAt = clock.monotonic();
   const elapsedMs = (): number => clock.monotonic() - startedAt;
-  const state = (): ClusterState => new ClusterState(world, kinds, elapsedMs());
+  const lookups = new LookupWatch(objects, invariants);
+  const state = (): ClusterState => new ClusterState(world, kinds, elapsedMs(), lookups.note);
   const [phase, run] = [sharedAbortController(), new RunControl(onCheckpoint)];
   const { onError } = run;
   const onViolation = (violation: Violation): void =>
@@ -238,10 +248,9 @@ async function runFaults(
   onPhase?.('faults');
   const stopClients = world.startClients?.();
   const accepted = new Map<string, RunProblem>();
-  const builtIn = builtInChecks(scenario, world, jobs).map((check) =>
-    withAccepted(check, scenario, accepted),
-  );
-  const monitor = new Monitor({ world, checks: [...builtIn, ...invariants], state, onViolation, onError });
+  const builtIn = builtInChecks(scenario, world, jobs).map((one) => withAccepted(one, scenario, accepted));
+  const checks = [...builtIn, ...lookups.checks];
+  const monitor = new Monitor({ world, checks, state, onViolation, onError });
   const random = seededRandom(seed).fork('scenario');
   const plan = planSchedule(scenario, random);
   const scheduler = new Scheduler({
@@ -267,6 +276,7 @@ async function runFaults(
     await recover(world, monitor, checksJobs(scenario) ? jobs : undefined, run.signal);
   }
   monitor.stop();
+  lookups.stop();
   run.abort();
   const services = stopClients?.();
   signal?.removeEventListener('abort', run.abort);
@@ -276,14 +286,9 @@ async function runFaults(
   const [steps, { timeline }] = [scheduler.results(endMs), monitor];
   const violation =
     run.violation ?? unfinishedExec(steps, endMs) ?? errorRateViolation(scenario, services ?? [], endMs);
-  return {
-    endMs,
-    steps,
-    timeline,
-    findings: [...accepted.values()],
-    gaps: violation ? [] : [...scheduler.gaps, ...coverageGaps(world, options, { steps, timeline })],
-    warnings: [...scheduler.warnings],
-    ...(services && { services }),
-    ...(violation && { violation }),
-  };
+  const [findings, warnings] = [[...accepted.values()], [...scheduler.warnings]];
+  const outcome = { endMs, steps, timeline, findings, warnings, ...(services && { services }) };
+  if (violation) return { ...outcome, gaps: [], violation };
+  const gaps = [...scheduler.gaps, ...coverageGaps(world, options, outcome), ...lookups.gaps()];
+  return { ...outcome, gaps };
 }

@@ -20,6 +20,12 @@ export interface StateFilter {
   readonly selector?: string;
 }
 
+/** What was asked of a {@link ClusterState}. */
+export interface Lookup extends StateFilter {
+  readonly kind: string;
+  readonly name?: string;
+}
+
 type KindRef = string | TypedKind<unknown, unknown>;
 
 /** The cluster at one instant. Do not change the objects. Names are `namespace/name`, or `name` in `default`. */
@@ -28,10 +34,12 @@ export class ClusterState {
   readonly timeMs: number;
   readonly #world: LabWorld;
   readonly #kinds: KindTable;
+  readonly #onLookup: ((lookup: Lookup) => void) | undefined;
   #serving: Set<string> | undefined;
 
   /** @internal */
-  constructor(world: LabWorld, kinds: KindTable, timeMs: number) {
+  constructor(world: LabWorld, kinds: KindTable, timeMs: number, onLookup?: (lookup: Lookup) => void) {
+    this.#onLookup = onLookup;
     this.#world = world;
     this.#kinds = kinds;
     this.timeMs = timeMs;
@@ -48,8 +56,10 @@ export class ClusterState {
   list<T = UntypedObject>(kind: string, filter?: StateFilter): T[];
   list(kind: KindRef, { namespace, selector = '' }: StateFilter = {}): unknown[] {
     const labels = orThrow(parseSelector(selector));
+    const spelling = this.#kindOf(kind);
+    this.#onLookup?.({ kind: spelling, namespace, selector });
     return this.#world.objects
-      .list(this.#kindOf(kind))
+      .list(spelling)
       .filter(
         ({ metadata }) =>
           (!namespace || metadata.namespace === namespace) && matches(labels, metadata.labels),
@@ -71,6 +81,7 @@ export class ClusterState {
 
   /** Whether the Service has a ready endpoint that actually serves requests. */
   isAvailable(service: string): boolean {
+    this.#onLookup?.({ kind: 'Service', name: service });
     return this.#world.isAvailable(service.includes('/') ? service : `default/${service}`);
   }
 
@@ -100,7 +111,9 @@ export class ClusterState {
 
   #stored(kind: KindRef, name: string): StoredObject | undefined {
     const { objects } = this.#world;
-    return objects.get(this.#kindOf(kind), name) ?? objects.get(this.#kindOf(kind), `default/${name}`);
+    const spelling = this.#kindOf(kind);
+    this.#onLookup?.({ kind: spelling, name });
+    return objects.get(spelling, name) ?? objects.get(spelling, `default/${name}`);
   }
 }
 

@@ -114,6 +114,27 @@ test('eventually counts from the end of the fault phase', async () => {
   ).toMatchObject({ invariant: '1 ready', atMs: 35_000 });
 });
 
+test('an invariant that asks only for objects that never existed is a gap', async () => {
+  const invariants = [
+    always('name', (cluster) => cluster.actorState('deployments', 'wbe') !== 'failed'),
+    always('namespace', (cluster) => cluster.readyPods({ namespace: 'shop' }).length <= 1),
+    eventually('selector', (cluster) => cluster.list('pods', { selector: 'app=wbe' }).every(() => false)),
+    eventually('gone', (cluster) => cluster.list('pods', { selector: 'app=web' }).length === 0),
+    always('no Job', (cluster) => cluster.list('jobs').length === 0),
+    always(
+      'no twin',
+      (cluster) => !cluster.list('pods').some(({ metadata }) => cluster.get('jobs', metadata.name)),
+    ),
+  ];
+  const steps = [{ type: 'scale', object: 'deployment/web', replicas: 0 }];
+  const { violation, gaps } = await run(app('web', 1).slice(1), { steps }, { invariants });
+  expect([violation, gaps.map(({ name }) => name)]).toEqual([
+    undefined,
+    ['no-check:name', 'no-check:namespace', 'no-check:selector'],
+  ]);
+  expect(gaps[2]!.message).toContain('the run had no Pod with app=wbe');
+});
+
 test.each([
   [async () => false, 'must synchronously return'],
   [(cluster: ClusterState) => cluster.list('pdos').length === 0, 'resource type "pdos"'],

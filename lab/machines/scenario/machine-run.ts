@@ -59,7 +59,13 @@ export async function runOnMachines(
   };
   try {
     await labelNodes(world, options.scenario.cluster);
-    const result = await runScenario(world, { ...withProfile(options), onPhase, warnsOfJobs: true });
+    const onUnsettled = (text: string): void => options.onUnsettled?.(evidence.redactor()(text));
+    const result = await runScenario(world, {
+      ...withProfile(options),
+      onPhase,
+      onUnsettled,
+      warnsOfJobs: true,
+    });
     output.onStart();
     const findings = [...(await world.exits.describe()), ...result.findings];
     // A scenario without a fault asks whether real containers start and stay up, and the run has tested that.

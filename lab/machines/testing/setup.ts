@@ -152,7 +152,10 @@ async function setupFailure(
       new TroupeError('SETUP', `the lab has no image "${image}": add its archive to options.images${known}`),
     );
   });
-  const problem = await settle(world, setupTimeoutMs, AbortSignal.any([missing.signal, signal ?? []].flat()));
+  const ended = AbortSignal.any([missing.signal, signal ?? []].flat());
+  const problem = await settle(world, setupTimeoutMs, ended, (text) =>
+    onProgress?.(evidence.redactor()(text)),
+  );
   stopWatching();
   if (!problem) return missing.signal.reason;
   const advice = report ? `The report in ${report} has the logs` : 'Set options.report to get the logs';

@@ -1,5 +1,7 @@
 // `troupe sim` and `troupe lab run` reject invalid input with exit code 2 before they start anything.
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { Rig } from './rig.ts';
 
 const scenario = (fault: string): string =>
@@ -69,4 +71,13 @@ test.each([
     out: '',
     err: expect.stringContaining(`error: ${message}`),
   });
+});
+
+test.each(['sim run', 'lab run'])('troupe %s leaves no earlier report after invalid input', async (verb) => {
+  const report = mkdtempSync(join(tmpdir(), 'troupe-report-'));
+  writeFileSync(join(report, 'junit.xml'), '');
+  const { code } = await rig.run(`${verb} -f app.yaml --scenario typo.yaml --report ${report}`, { files });
+  const left = readdirSync(report);
+  rmSync(report, { recursive: true });
+  expect({ code, left }).toEqual({ code: 2, left: [] });
 });
