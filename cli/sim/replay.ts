@@ -11,18 +11,20 @@ import { Progress } from '../up/progress.ts';
 import type { RunFlags } from './flags.ts';
 import { WorkerPool } from './worker-pool.ts';
 
+const CANNOT_ACCEPT = 'a replay cannot accept the violation that ends it: pass --accept to troupe sim run';
+
 export async function replayFile(session: Session, path: string, flags: RunFlags): Promise<Outcome<Report>> {
   const startedAt = session.clock.monotonic();
   const { file, result } = await repeatRun(session, path, flags);
   if (!result.divergence) session.warn('The trace matches the recording.');
   const elapsedMs = session.clock.monotonic() - startedAt;
   // The violation has ended the recorded run, so to accept it would hide the rest.
-  const accept = [...(file.scenario.accept ?? []), ...(flags.accept ?? [])].filter(
-    (name) => name !== result.violation?.name,
-  );
+  const given = [...(file.scenario.accept ?? []), ...(flags.accept ?? [])];
+  const accept = given.filter((name) => name !== result.violation?.name);
+  const warnings = accept.length < given.length ? [CANNOT_ACCEPT] : [];
   return singleRunOutcome(
     result,
-    { scenario: file.scenario, world: 'simulation', elapsedMs, warnings: [] },
+    { scenario: file.scenario, world: 'simulation', elapsedMs, warnings },
     { accept, strict: flags.strict },
   );
 }

@@ -79,6 +79,7 @@ const MISTAKES: [string, Setup, number, string][] = [
   ['only a check of another Service', OTHER_SERVICE, FAILED, 'default/web has no ready'],
   ['a check of a wrong Service', checking({ type: 'service-available', service: 'wbe' }), INVALID, 'no Service default/wbe'],
   ['a check without its budget', checking({ type: 'disruption-budgets' }), UNTESTED, 'no PodDisruptionBudget'],
+  ['a check without a Job', checking({ type: 'jobs-succeed' }), UNTESTED, 'have no Job'],
   ['a check of a wrong effect', checking({ type: 'effect-count', effect: 'chrage', max: 1 }), UNTESTED, 'chrage never ran'],
   ['a check that allows everything', checking({ type: 'error-rate', maxPercent: 100 }), UNTESTED, 'could not fail'],
   ['a check without a Service', NO_SERVICE, UNTESTED, 'no Service has a selector'],
@@ -180,6 +181,7 @@ test('a run goes on after an accepted violation, and its replay has the same ver
   const words = ['sim', 'replay', join(directory, 'out/seed-1.json'), '--accept', 'unavailable:default/web'];
   const replayed = spawnSync(process.execPath, ['dist/bin/main.js', ...words], { encoding: 'utf8' });
   expect(replayed).toMatchObject({ status: FAILED, stderr: expect.stringContaining('The trace matches') });
+  expect(replayed.stdout).toContain('Warning: a replay cannot accept');
 });
 
 test('with strict: false, a gap is a warning', async () => {
