@@ -89,16 +89,11 @@ export function differenceText({ object, path, message }: OperatorDifference): s
   return `${object}${path ? ` ${path}` : ''}: ${message}`;
 }
 
-/** Hides the values of the Secrets among `objects`. */
-export const withoutSecrets = (text: string, objects: readonly KubeObject[]): string =>
-  secretValues(objects).reduce((rest, value) => rest.replaceAll(value, '<redacted>'), text);
-
-/** The values of Secrets, encoded and decoded, and as they appear inside a JSON string. */
+/** The values of Secrets, encoded and decoded, as they appear inside a JSON string. */
 function secretValues(objects: readonly KubeObject[]): string[] {
   return objects
     .filter(({ apiVersion, kind }) => apiVersion === 'v1' && kind === 'Secret')
     .flatMap((secret) => Object.values((secret as { data?: Record<string, string> }).data ?? {}))
-    .flatMap((value) => [value, Buffer.from(value, 'base64').toString()])
-    .flatMap((value) => [value, JSON.stringify(value).slice(1, -1)])
+    .flatMap((value) => [value, JSON.stringify(Buffer.from(value, 'base64').toString()).slice(1, -1)])
     .filter((value) => value.length >= MIN_SECRET_LENGTH);
 }

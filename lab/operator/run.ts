@@ -10,11 +10,13 @@ import { KINDS } from '../../schemas/built-in-kinds.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { parseDocuments } from '../../schemas/manifest.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import type { Secret } from '../../schemas/secret.ts';
 import { pathOf } from '../engine/objects.ts';
 import { ProgramProcess } from '../programs/process.ts';
 import { makeHome } from '../programs/real/home.ts';
 import type { UnexpectedExit } from '../programs/runs.ts';
-import { type Expectation, withoutSecrets } from './expectation.ts';
+import { redactorOf } from '../reports/redaction.ts';
+import type { Expectation } from './expectation.ts';
 import type { OperatorFault, Traffic } from './faults.ts';
 import { FaultInjector } from './injector.ts';
 import type { OperatorManifests, OperatorStep, Settings } from './options.ts';
@@ -56,6 +58,8 @@ export class OperatorRun {
   readonly #settings: Settings;
   readonly #proxy: FaultProxy;
   readonly #objects = new Map<string, KubeObject>();
+  /** By their data. The output of the operator can have a value that has since been replaced. */
+  readonly #secrets = new Map<string, KubeObject>();
   #cluster!: Cluster;
   #process: ProgramProcess | undefined;
   #requestsAtStart = 0;
@@ -82,9 +86,11 @@ export class OperatorRun {
     this.#cluster = await startCluster({ ...options, ...own });
     const { view } = this.#cluster.hosts[0]!.kernel;
     const record = (key: string): void => {
-      const object = view.get(key as Parameters<typeof view.get>[0])?.record.object;
-      if (object) this.#objects.set(key, object as KubeObject);
+      const object = view.get(key as Parameters<typeof view.get>[0])?.record.object as KubeObject | undefined;
+      if (object) this.#objects.set(key, object);
       else this.#objects.delete(key);
+      if (object?.apiVersion === 'v1' && object.kind === 'Secret')
+        this.#secrets.set(JSON.stringify((object as Secret).data), object);
       this.#hasChanged = true;
     };
     for (const { plural } of KINDS) for (const { key } of view.all(plural)) record(key);
@@ -246,7 +252,7 @@ export class OperatorRun {
   }
 
   get #output(): string {
-    return withoutSecrets(this.#process?.output.trim() ?? '', [...this.#objects.values()]);
+    return redactorOf([...this.#secrets.values()])(this.#process?.output ?? '').trim();
   }
 
   #failure(code: 'SETUP' | 'TIMEOUT', problem: string): TroupeError {

@@ -86,7 +86,8 @@ test.concurrent('a duplicate that comes after the idle time is found', async () 
 });
 
 test.concurrent('an exit that no fault caused is a finding without the values of Secrets, which the test can accept', async () => {
-  const options = { command: operator('exits'), only: ['throttle:list:configmaps:1'] };
+  const manifests = [{ ...source()[0]!, data: { text: 'ends with a line break\n' } }];
+  const options = { command: operator('exits'), manifests, only: ['throttle:list:configmaps:1'] };
   expect(await resultOf(run(options))).toMatchObject({
     verdict: 'failed',
     unexpectedExit: { ending: 'exited with code 7', output: 'copied <redacted>' },
@@ -94,7 +95,7 @@ test.concurrent('an exit that no fault caused is a finding without the values of
   expect((await run({ ...options, accept: ['exit:operator'] })).runs).toMatchObject([{ outcome: 'passed' }]);
 });
 
-test.concurrent("an operator that reads ~/.kube/config gets the test's cluster, and the other files of its home", async () => {
+test.concurrent("an operator that reads ~/.kube/config gets the test's cluster, and the toolchains of its home", async () => {
   let connections = 0;
   await using own = createServer((socket) => {
     connections += 1;
@@ -106,19 +107,19 @@ test.concurrent("an operator that reads ~/.kube/config gets the test's cluster, 
     (name) => `${name}-data: =\n`,
   );
   const config = `server: https://127.0.0.1:${(own.address() as AddressInfo).port}\n${data.join('')}`;
-  for (const name of ['.kube', 'tools']) mkdirSync(join(home, name));
+  for (const name of ['.kube', 'go']) mkdirSync(join(home, name));
   writeFileSync(join(home, '.kube/config'), config);
-  writeFileSync(join(home, 'tools/version'), '1');
+  writeFileSync(join(home, 'go/version'), '1');
   const command = [
     'sh',
     '-c',
-    'test -f ~/tools/version && KUBECONFIG=~/.kube/config exec "$@"',
+    'test -f ~/go/version && KUBECONFIG=~/.kube/config exec "$@"',
     'sh',
     ...operator('correct'),
   ];
   await run({ command, env: { HOME: home }, only: ['restart'] });
   expect(connections).toBe(0);
-  expect([readFileSync(join(home, '.kube/config'), 'utf8'), readdirSync(join(home, 'tools'))]).toEqual([
+  expect([readFileSync(join(home, '.kube/config'), 'utf8'), readdirSync(join(home, 'go'))]).toEqual([
     config,
     ['version'],
   ]);
