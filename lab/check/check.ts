@@ -35,7 +35,7 @@ import {
   type Observation,
   type Patch,
 } from './findings.ts';
-import { inputGaps, notApplicable, notRun, notStarted } from './gaps.ts';
+import { imageGaps, notApplicable, notRun, notStarted, workloadGaps } from './gaps.ts';
 import { type CheckInput, withNamespaces } from './input.ts';
 import { installPrevious } from './installed.ts';
 import { withoutDevices } from './nodes.ts';
@@ -199,7 +199,8 @@ class Check {
         ...new Set(devices.map(({ object }) => `The nodes have the devices that ${object} requests`)),
       ],
       gaps: [
-        ...inputGaps(given.workloads, config.images),
+        ...workloadGaps(given.workloads),
+        ...imageGaps([...given.workloads, ...sideOf(given.release.before).workloads], config.images),
         ...this.#gaps,
         ...outcomes.flatMap((one) => (Array.isArray(one) ? [] : one)),
         // With no workload left, the gaps above already say why.

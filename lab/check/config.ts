@@ -65,7 +65,7 @@ export function readConfig(input: CheckInput, given?: Manifest): CheckConfig {
       return { id, object: object?.toLowerCase().replace('/', ' '), origin };
     });
     return {
-      cluster: { profile: 'kubernetes', ...scenario.cluster, hosts: cluster?.hosts ?? 1 },
+      cluster: { ...scenario.cluster, hosts: cluster?.hosts ?? 1 },
       hasNodes: cluster?.nodes !== undefined,
       images: scenario.images,
       accept: [...annotatedAcceptances(input), ...listed],

@@ -31,12 +31,20 @@ export const notRun = (experiment: string, label: string | undefined, reason: st
 export const notApplicable = (experiment: string): Problem =>
   gap('not-applicable', [experiment], `${experiment} applies to no workload: remove it from --only`);
 
-/** No workload has a pod, or the configuration describes an image that none has. */
-export function inputGaps(workloads: readonly Workload[], images: readonly ImageBehavior[]): Problem[] {
-  if (workloads.every(({ replicas }) => replicas === 0)) {
-    const problem = workloads[0] ? 'Every workload has 0 replicas' : 'The manifests contain no workload';
-    return [gap('no-workload', [], `${problem}: pass manifests that run pods, such as a Deployment`)];
+export function workloadGaps(workloads: readonly Workload[]): Problem[] {
+  if (workloads.length === 0) {
+    const advice = 'pass manifests that run pods, such as a Deployment';
+    return [gap('no-workload', [], `The manifests contain no workload: ${advice}`)];
   }
+  return workloads
+    .filter(({ replicas }) => replicas === 0)
+    .map(({ label }) =>
+      gap('no-replicas', [nameOf(label)], `${label} has 0 replicas: set the number that it has when it runs`),
+    );
+}
+
+/** The images that the configuration describes and no workload has. */
+export function imageGaps(workloads: readonly Workload[], images: readonly ImageBehavior[]): Problem[] {
   const isUsed = (behavior: ImageBehavior): boolean =>
     workloads.some((one) =>
       containerFields(one).some(({ container }) => behaviorFor([behavior], one, container)),

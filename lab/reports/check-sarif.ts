@@ -3,7 +3,7 @@ import { CAUSES, type CauseId, type Finding, keyOf } from '../check/findings.ts'
 import type { JudgedCheck } from './check-outcome.ts';
 
 export function checkSarif(
-  { findings, accepted, gaps, assumptions, warnings }: JudgedCheck,
+  { verdict, findings, accepted, gaps, assumptions, warnings }: JudgedCheck,
   version: string,
 ): string {
   const all = [...findings, ...accepted];
@@ -16,7 +16,8 @@ export function checkSarif(
   ];
   const run = {
     tool: { driver: { name: 'troupe sim check', version, rules } },
-    invocations: [{ executionSuccessful: gaps.length === 0, toolExecutionNotifications: notifications }],
+    // A reader may discard the results of a run that was not successful, so one that fails the check is.
+    invocations: [{ executionSuccessful: verdict !== 'untested', toolExecutionNotifications: notifications }],
     results: all.map((finding) => resultOf(finding, ids)),
   };
   const $schema = 'https://json.schemastore.org/sarif-2.1.0.json';

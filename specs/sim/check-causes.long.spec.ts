@@ -170,7 +170,11 @@ test('sound manifests have no finding, whatever nodes and devices they select', 
     workload('DaemonSet', 'shop-logs', {}, { image: 'logs:1' }, { nodeSelector: { pool: 'batch' } }),
     ...app('idle', 0),
   ]);
-  expect(report).toMatchObject({ passed: true, findings: [], warnings: [] });
+  expect(report).toMatchObject({
+    findings: [],
+    gaps: [expect.stringContaining('default/idle has 0 replicas')],
+    warnings: [],
+  });
   expect(report.experiments.map(({ name }) => name)).toEqual(expect.arrayContaining(['zone-loss', 'memory']));
   expect(report.assumptions).toContain('The nodes have the devices that Deployment default/shop requests');
 });

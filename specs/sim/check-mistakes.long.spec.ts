@@ -40,6 +40,7 @@ const FILES: Record<string, readonly object[]> = {
   'accepting.yaml': [checkConfig({ accept: [{ id: 'unschedulable' }] })],
   'misnamed.yaml': [checkConfig({ accept: [{ id: 'single-replica', object: 'deployment/shp' }] })],
   'images.yaml': [checkConfig({ images: [{ image: 'wbe', startTime: '5m' }] })],
+  'old-image.yaml': [checkConfig({ images: [{ image: 'shop', startTime: '5s' }] })],
   'below/shop/app.yaml': SINGLE,
   'beside/settings.yaml': [SETTINGS],
   'beside/shop/app.yaml': SINGLE,
@@ -92,7 +93,8 @@ test.each([
   ['a wrong path', '~/singel.yaml', 2, 'does not exist'],
   ['a file without a workload', '~/settings.yaml', 3, 'The manifests contain no workload'],
   ['a workload of an operator', '~/custom.yaml', 3, 'The manifests contain no workload'],
-  ['no replicas', '~/zero.yaml', 3, 'Every workload has 0 replicas'],
+  ['no replicas', '~/zero.yaml', 3, 'Deployment default/shop has 0 replicas'],
+  ['no replicas beside a workload', '~/correct ~/zero.yaml --only install', 3, 'default/shop has 0 replicas'],
   ['only subdirectories', '~/below', 2, '~/below/shop has manifests that were not read: add -R'],
   ['the workloads in a subdirectory', '~/beside', 3, '~/beside/shop has manifests that were not read: add -R'],
   ['some workloads in a subdirectory', '~/partly --only install', 3, '~/partly/shop has manifests'],
@@ -115,6 +117,8 @@ test.each([
   ['~/partly ~/partly/shop/prod', 'on 2 workloads'],
   ['~/partly ~/partly/shop/prod/app.yaml', 'on 2 workloads'],
   ['~/partly --accept skipped:~/partly/shop', 'Accepted: skipped:~/partly/shop'],
+  ['~/correct ~/zero.yaml --accept no-replicas:deployment/default/shop', 'Accepted: no-replicas:'],
+  ['--from ~/single.yaml ~/correct --config ~/old-image.yaml', 'PASS'],
   ['~/partly --no-strict', 'Warning: ~/partly/shop has manifests'],
   ['~/blocked.yaml --config ~/accepting.yaml', 'Accepted: unschedulable'],
 ])('the install of %s passes', async (line, text) => {
@@ -131,4 +135,13 @@ test('every report says that something was not tested', async () => {
   expect(JSON.parse(read('report.sarif')).runs[0].invocations).toMatchObject([
     { executionSuccessful: false },
   ]);
+});
+
+test('SARIF calls a check that fails a successful run, also if its finding leaves a gap', async () => {
+  expect(await check('~/blocked.yaml --report ~/failed')).toMatchObject({ code: 1 });
+  const { runs } = JSON.parse(readFileSync(join(root, 'failed/report.sarif'), 'utf8'));
+  expect(runs[0].invocations[0].executionSuccessful).toBe(true);
+  expect(runs[0].invocations[0].toolExecutionNotifications).toContainEqual(
+    expect.objectContaining({ level: 'error' }),
+  );
 });
