@@ -18,20 +18,14 @@ import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
 import { Progress } from '../up/progress.ts';
 import { terminalReport } from './check-terminal.ts';
-import {
-  declareVerdictFlags,
-  deliver,
-  EXIT_CODES_HELP,
-  prepareDelivery,
-  type ReportFlags,
-} from './deliver.ts';
+import { declareVerdictFlags, deliver, EXIT_CODES_HELP, prepareDelivery } from './deliver.ts';
 import { checkFixable, fixFiles } from './fix.ts';
 import { declareChartFlags, firstSeed, integerFlag, MAX_WORKERS, type RunFlags } from './flags.ts';
 import { localError } from './inputs.ts';
 import { Revisions } from './revisions.ts';
 import { WorkerPool } from './worker-pool.ts';
 
-export interface CheckFlags extends RunFlags, ReportFlags {
+export interface CheckFlags extends RunFlags {
   readonly config?: string;
   readonly only?: string[];
   readonly from?: string[];

@@ -3,19 +3,13 @@ import type { Command } from 'commander';
 import type { Exploration, ExploreFault } from '../../lab/index.ts';
 import type { Outcome } from '../../lab/reports/test-error.ts';
 import type { Session } from '../session.ts';
-import {
-  declareVerdictFlags,
-  deliver,
-  EXIT_CODES_HELP,
-  prepareDelivery,
-  type ReportFlags,
-} from './deliver.ts';
+import { declareVerdictFlags, deliver, EXIT_CODES_HELP, prepareDelivery } from './deliver.ts';
 import { loadExplored } from './explored-module.ts';
 import { firstSeed, integerFlag, type RunFlags } from './flags.ts';
 import { localError } from './inputs.ts';
 import { requireOwn } from './user-modules.ts';
 
-export interface ExploreFlags extends RunFlags, ReportFlags {
+export interface ExploreFlags extends RunFlags {
   readonly runs?: string;
   readonly depth?: string;
   readonly maxFailures?: string;
@@ -84,7 +78,7 @@ export async function runExplore(session: Session, path: string, flags: ExploreF
     outcome = given;
   };
   const search = () => explore(app, { ...options, module: { file: path, machines, onOutcome } });
-  await (machines ? withoutOutput(search) : search()).catch((error) => {
+  await (machines || flags.output ? withoutOutput(search) : search()).catch((error) => {
     if (!(outcome && error instanceof ExploreError)) throw localError(error);
   });
   return deliver(session, outcome, flags, `${outcome.result.summary}\n`);

@@ -23,8 +23,6 @@ export interface NatsFlags extends RunFlags {
   readonly config?: string;
   readonly driver?: string;
   readonly check?: string;
-  readonly accept?: string[];
-  readonly strict?: boolean;
   readonly only?: string[];
   readonly runs?: string;
   readonly idle?: string;

@@ -21,8 +21,6 @@ export interface OperatorFlags extends RunFlags {
   readonly step?: string[];
   readonly only?: string[];
   readonly ignore?: string[];
-  readonly accept?: string[];
-  readonly strict?: boolean;
   readonly idle?: string;
   readonly settle?: string;
   readonly timeout?: string;

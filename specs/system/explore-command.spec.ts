@@ -39,10 +39,18 @@ test.each([
 });
 
 test('--no-strict only warns of what was not tested', () => {
-  expect(explore(NO_EVENTS, 'app.js --no-strict')).toEqual({
+  expect(explore('export default { kinds: [Door], atRest: () => 1 };', 'app.js --no-strict')).toEqual({
     status: 0,
-    text: expect.stringContaining('Warning: No actor accepted an event'),
+    text: expect.stringContaining('Warning: atRest returned a number'),
   });
+});
+
+test('what the application prints does not get into the format of --output', () => {
+  const { text } = explore(
+    "export default { kinds: [Door], always: () => console.log('checked') };",
+    'app.js -o json',
+  );
+  expect(JSON.parse(text)).toMatchObject({ verdict: 'passed' });
 });
 
 test.each([
