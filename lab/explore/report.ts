@@ -40,7 +40,11 @@ export function outcomeOf(parts: ReportParts, options: VerdictOptions): Outcome<
   const missed = [...neverReached.states, ...neverReached.transitions];
   const charts = app.kinds.filter(({ handlers }) => !handlers).map(describeChart);
   const cases = [
-    { group: app.kinds.map(({ kind }) => kind.kind).join(', '), name: exhaustive ? 'search' : 'replay' },
+    {
+      group: app.kinds.map(({ kind }) => kind.kind).join(', '),
+      name: exhaustive ? 'search' : 'replay',
+      skipped: events === 0 ? 'no actor accepted an event' : undefined,
+    },
   ];
   const problems = reported.map((one) => problemOf(one, cases, charts));
   const accepted = [...knowledge.accepted].map(([name, { check, message }]) => ({

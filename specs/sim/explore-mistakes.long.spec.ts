@@ -76,6 +76,11 @@ test.each<[string, object, string]>([
   await expect(explore(broken, { ...few, ...mistake })).rejects.toThrow(text);
 });
 
+test('no events at all do not pass with strict: false', async () => {
+  const app = { ...broken, events: { Stock: [], Door: [] } };
+  await expect(explore(app, { ...few, strict: false })).rejects.toThrow(/No actor accepted.*\nUNTESTED/s);
+});
+
 test('a function that forgets to return the application does not pass', async () => {
   await expect(explore((() => {}) as never, few)).rejects.toThrow('must be an object with kinds');
 });
