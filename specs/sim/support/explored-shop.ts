@@ -30,7 +30,7 @@ export const SHOP_BUGS = {
   'stock kept after a decline': 'atRest',
   'giving up': 'atRest',
   'oversold by one': 'always',
-  'no upgrade': 'stuck',
+  'no upgrade': 'deploy',
 } as const;
 export type ShopBug = keyof typeof SHOP_BUGS;
 
