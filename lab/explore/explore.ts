@@ -101,8 +101,10 @@ async function replayed(execute: Execute, { replay }: ExploreOptions): Promise<R
   const run = await execute({ steps, target });
   const events = run.clients.accepted;
   if (!replay) run.knowledge.warn('replay', 'TROUPE_REPLAY is set, so only that run was repeated.');
+  // The run of a refused deploy has no event.
+  const hasEvents = steps.some(({ type }) => type === 'send' || type === 'create');
   const reported = untested(
-    events + run.findings.size === 0 ? ['No actor accepted an event of the replay.'] : [],
+    hasEvents && events + run.findings.size === 0 ? ['No actor accepted an event of the replay.'] : [],
   );
   for (const identity of run.findings.keys()) {
     const one = await retold(run, identity, steps, execute);

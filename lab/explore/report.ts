@@ -43,7 +43,7 @@ export function outcomeOf(parts: ReportParts, options: VerdictOptions): Outcome<
     {
       group: app.kinds.map(({ kind }) => kind.kind).join(', '),
       name: exhaustive ? 'search' : 'replay',
-      skipped: events === 0 ? 'no actor accepted an event' : undefined,
+      skipped: events === 0 && reported.length > 0 ? 'no actor accepted an event' : undefined,
     },
   ];
   const problems = reported.map((one) => problemOf(one, cases, charts));
