@@ -1,7 +1,7 @@
 // The expected state after a step, learned from two undisturbed runs, and the differences of another run from it.
-import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { differingPaths, type Fields, unmatched, varyingPaths } from '../programs/fields.ts';
+import { NothingToTest } from '../programs/runs.ts';
 import { type State, type StateRules, stateOf } from './state.ts';
 
 export interface OperatorDifference {
@@ -26,7 +26,7 @@ export class Expectation {
   readonly #expected: State;
   readonly #secrets: readonly string[];
 
-  /** Errors: `SETUP` if the runs differ in more than names and values. */
+  /** Errors: `NothingToTest` if the runs differ in more than names and values. */
   constructor(first: readonly KubeObject[], second: readonly KubeObject[], ignore: readonly string[]) {
     const [a, b] = [stateOf(first, { ignore }), stateOf(second, { ignore })];
     const kinds = new Set([...a.keys()].filter((label) => !b.has(label)).map(kindOf));
@@ -44,10 +44,7 @@ export class Expectation {
     const lines = this.differences(second).map(differenceText);
     if (lines.length > 0) {
       const advice = 'fix the race in the operator, or ignore the kind or field';
-      throw new TroupeError(
-        'SETUP',
-        `two undisturbed runs ended differently; ${advice}:\n${lines.join('\n')}`,
-      );
+      throw new NothingToTest(`two undisturbed runs ended differently; ${advice}:\n${lines.join('\n')}`);
     }
   }
 

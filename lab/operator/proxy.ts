@@ -7,11 +7,12 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Agent, createServer, request as httpsRequest, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { createInterface } from 'node:readline';
-import { type Duplex, pipeline } from 'node:stream';
+import { type Duplex, pipeline, type Readable } from 'node:stream';
 import { connect } from 'node:tls';
 import { issueApiCertificates } from '../../daemon/gateway/certificates.ts';
 import { kubeconfigText } from '../../daemon/gateway/kubeconfig.ts';
 import { parseDocuments } from '../../schemas/manifest.ts';
+import { UID } from '../programs/fields.ts';
 import { impersonationHeaders } from './account.ts';
 import { ANY_VERSION_LISTS, verbOf } from './faults.ts';
 import { HeldEvents, type WatchEvent } from './held-events.ts';
@@ -19,6 +20,8 @@ import { type FaultInjector, targetOf } from './injector.ts';
 
 const HOST = '127.0.0.1';
 const MAX_DENIALS = 20;
+const MAX_UIDS = 100_000;
+const UID_LENGTH = 36;
 /** Other answers with 403 come from admission, and an administrator gets them too. */
 const RBAC_DENIAL = /User "[^"]*" (cannot .*)|(is attempting to grant RBAC permissions.*)/s;
 
@@ -50,6 +53,8 @@ export class FaultProxy {
   onRestart = (): void => {};
   /** What RBAC has denied the operator. */
   readonly denials = new Set<string>();
+  /** The UIDs in the answers to its reads and watches. Only a run without a fault collects them. */
+  readonly readUids = new Set<string>();
   readonly #injector: FaultInjector;
   readonly #identity: Record<string, string[]>;
   #held: HeldEvents | undefined;
@@ -164,7 +169,10 @@ export class FaultProxy {
       if (!forwarded.destroyed && (method === 'GET' || !request.complete)) forwarded.destroy();
     });
     forwarded.on('error', () => response.destroy());
-    forwarded.on('response', (answer) => this.#respond(target, version, answer, response));
+    forwarded.on('response', (answer) => {
+      if (method === 'GET') this.#noteUids(answer);
+      this.#respond(target, version, answer, response);
+    });
     request.pipe(forwarded);
   }
 
@@ -177,6 +185,16 @@ export class FaultProxy {
     searchParams.set('resourceVersion', this.#staleVersion);
     searchParams.set('resourceVersionMatch', 'Exact');
     return `${pathname}?${searchParams}`;
+  }
+
+  /** Searches the bytes, so that it works for every encoding and for a WebSocket. */
+  #noteUids(answer: Readable): void {
+    if (this.#injector.fault) return;
+    let text = '';
+    answer.on('data', (chunk: Buffer) => {
+      text = text.slice(-UID_LENGTH) + chunk.toString('latin1');
+      for (const [uid] of text.matchAll(UID)) if (this.readUids.size < MAX_UIDS) this.readUids.add(uid);
+    });
   }
 
   #noteDenial(answer: IncomingMessage): void {
@@ -257,6 +275,7 @@ export class FaultProxy {
       headers.push(...values.map((value) => `${name}: ${value}\r\n`));
     upstream.write(`${method} ${url} HTTP/1.1\r\n${headers.join('')}\r\n`);
     upstream.write(head);
+    this.#noteUids(upstream);
     pipeline(socket, upstream, socket, () => upstream.destroy());
   }
 }

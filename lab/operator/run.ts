@@ -41,6 +41,9 @@ export interface Checkpoint {
   readonly objects: readonly KubeObject[];
   readonly traffic: Traffic;
   readonly watched: readonly string[];
+  /** What the manifests and the steps have applied. */
+  readonly given: readonly KubeObject[];
+  readonly readUids: ReadonlySet<string>;
 }
 
 /** The end of the same step without faults. */
@@ -60,6 +63,7 @@ export class OperatorRun {
   readonly #objects = new Map<string, KubeObject>();
   /** By their data. The output of the operator can have a value that has since been replaced. */
   readonly #secrets = new Map<string, KubeObject>();
+  readonly #given: KubeObject[] = [];
   #cluster!: Cluster;
   #process: ProgramProcess | undefined;
   #requestsAtStart = 0;
@@ -145,6 +149,7 @@ export class OperatorRun {
       for (const object of objectsOf(step.apply)) {
         const [applied] = await this.#cluster.apply(object, { fieldValidation: 'Strict' });
         this.#noteWritten(applied?.object);
+        if (applied?.object) this.#given.push(applied.object as KubeObject);
         // Lets the cluster serve a new kind before the objects that use it.
         if (object.kind === 'CustomResourceDefinition') await this.#cluster.advance(TICK_MS);
       }
@@ -196,8 +201,13 @@ export class OperatorRun {
     }
     this.#settledHits = this.injector.hits;
     if (this.#proxy.requests === 0) throw this.#failure('SETUP', 'sent no request; it must use $KUBECONFIG');
-    const { watched } = this.#proxy;
-    return { objects: [...this.#objects.values()], traffic: new Map(this.injector.traffic), watched };
+    return {
+      objects: [...this.#objects.values()],
+      traffic: new Map(this.injector.traffic),
+      watched: this.#proxy.watched,
+      given: [...this.#given],
+      readUids: new Set(this.#proxy.readUids),
+    };
   }
 
   /** Whether the operator has exited too often to be started again. */

@@ -1,7 +1,13 @@
 // Tests an operator: two undisturbed runs, then one run for each fault, whose states are compared with theirs.
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { canSeeThreads } from '../programs/process.ts';
-import { MAX_ATTEMPTS_TO_REACH, runAll, type UnexpectedExit, unselectedTexts } from '../programs/runs.ts';
+import {
+  MAX_ATTEMPTS_TO_REACH,
+  NothingToTest,
+  runAll,
+  type UnexpectedExit,
+  unselectedTexts,
+} from '../programs/runs.ts';
 import type { Problem } from '../reports/model.ts';
 import { type OperatorEvidence, operatorReport, type RepeatLine } from '../reports/operator-report.ts';
 import { caseOf } from '../reports/program-runs.ts';
@@ -18,6 +24,7 @@ import {
   type Traffic,
   verbOf,
 } from './faults.ts';
+import { checkWrites, gapOf, unreadObjects, unseenSteps } from './gaps.ts';
 import { type OperatorTestOptions, type Settings, settingsOf } from './options.ts';
 import { type Checkpoint, OperatorRun, objectsOf, type Reference } from './run.ts';
 
@@ -56,15 +63,13 @@ interface Test {
   unexpectedExit?: UnexpectedExit;
 }
 
-const gapOf = (message: string): Problem => ({ type: 'not-tested', message });
-
 /** Every cluster has its own certificates, which are not worth reporting. */
 const CLUSTER_CERTIFICATES = /^ConfigMap \S+\/(kube-root-ca\.crt|extension-apiserver-authentication):/;
 
 /**
  * Runs an operator, written in any language, under API faults and restarts. Rejects with a `TestError` unless the test
  * passes. Other errors: `BAD_REQUEST` for an invalid option; those of `apply` for a manifest; `SETUP` or `TIMEOUT` if
- * the operator cannot be tested without faults.
+ * the operator does not start, or is never idle without faults.
  *
  * @example
  * ```ts
@@ -90,7 +95,12 @@ export async function operatorOutcome(
     warnings: canSeeThreads() ? [] : ['without /proc, an operator that waits for a CPU counts as idle'],
     impossible: new Set(),
   };
-  const found = await runTest(settings, test);
+  const found = await runTest(settings, test).catch((error: unknown) => {
+    if (!(error instanceof NothingToTest)) throw error;
+    const [message, ...details] = error.message.split('\n');
+    test.gaps.push({ ...gapOf(message!), details });
+    return { runs: [], varyingFields: [] };
+  });
   const { unexpectedExit, warnings, gaps } = test;
   const evidence = {
     seed,
@@ -123,6 +133,8 @@ async function runTest(
     watched: watched.filter((target) => second[step]!.watched.includes(target)),
   }));
   const traffic = first.map((checkpoint, step) => commonTraffic(checkpoint.traffic, second[step]!.traffic));
+  test.gaps.push(...unreadObjects(first.at(-1)!));
+  checkWrites(traffic.at(-1)!, first.at(-1)!.objects, ignore);
   const faults = selectFaults(traffic, settings);
   test.gaps.push(...unseenSteps([first, second]));
   const rbac = test.account !== undefined && (only.length === 0 || only.includes('rbac')) ? [RBAC_RUN] : [];
@@ -143,20 +155,6 @@ async function runTest(
   test.warnings.push(...[...tolerated].map((one) => `the final state is the same, but the operator ${one}`));
   const varying = new Set(references.flatMap(({ expectation }) => [...expectation.varying]));
   return { runs, varyingFields: [...varying].filter((field) => !CLUSTER_CERTIFICATES.test(field)).sort() };
-}
-
-/** The last steps, if they cause no watch event and no write. An earlier such step may prepare a later one. */
-function unseenSteps(runs: readonly (readonly Checkpoint[])[]): Problem[] {
-  const totalOf = ({ traffic }: Checkpoint): number =>
-    [...traffic.values()].reduce((sum, one) => sum + one, 0);
-  const isUnseen = (step: number): boolean =>
-    runs.every((run) => run[step]!.watched.length > 0 && totalOf(run[step - 1]!) === totalOf(run.at(-1)!));
-  return [...runs[0]!.keys()]
-    .filter((step) => step > 0 && isUnseen(step))
-    .map((step) => ({
-      ...gapOf(`step ${step} did not reach the operator; let it change an object that the operator watches`),
-      name: `no-hit:step:${step}`,
-    }));
 }
 
 /** A fault that was not reached is a gap, unless the test has planned it by mistake, and the user has not named it. */
@@ -293,11 +291,6 @@ function commonTraffic(first: Traffic, second: Traffic): Traffic {
 }
 
 function selectFaults(traffic: readonly Traffic[], { only, seed }: Settings): OperatorFault[] {
-  if (![...traffic.at(-1)!.keys()].some((target) => !/^(list|list-any|watch|superseded):/.test(target)))
-    throw new TroupeError(
-      'SETUP',
-      'the operator wrote nothing; the manifests must give it something to reconcile',
-    );
   const planned = planFaults(traffic, seed);
   if (!only?.length) return planned;
   const selected = only.flatMap((one) => parseFault(one, seed) ?? planned.filter(({ type }) => type === one));

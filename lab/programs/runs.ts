@@ -1,5 +1,6 @@
 // Schedules the runs of a user's program, one for each fault.
 import { inParallel } from '../../messaging/parallel.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import { refuse } from '../../schemas/options.ts';
 
 export type Outcome = 'passed' | 'failed' | 'not-reached' | 'timed-out';
@@ -10,6 +11,13 @@ export interface UnexpectedExit {
   readonly ending: string;
   /** The end of what the process printed. */
   readonly output: string;
+}
+
+/** The runs without faults leave nothing to test. That ends the test with a gap. Its first line says what to change. */
+export class NothingToTest extends TroupeError {
+  constructor(message: string) {
+    super('SETUP', message);
+  }
 }
 
 /** How often a run is made at most while it does not reach its fault. The program's own timing can move a step. */

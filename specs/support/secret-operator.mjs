@@ -69,6 +69,8 @@ if (mode === 'stalled') {
   for (const end = Date.now() + 1_000; Date.now() < end; );
 }
 
+if (mode === 'boots') await call('POST', 'secrets', { metadata: { name: 'settings' } }).catch(() => {});
+
 const known = new Set();
 for (let version; ; await sleep(20)) {
   try {

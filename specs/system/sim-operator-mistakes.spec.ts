@@ -48,9 +48,20 @@ test.concurrent('a correct operator passes three times with default options', as
 test.concurrent.each<[string, Options, RegExp]>([
   ['none', { only: ['throttle'] }, /Secret default\/a: expected 1, found 0.*\nFAIL/s],
   ['a wrong path of the operator', { command: [process.execPath, 'operater.mjs'] }, /exited with code 1/],
-  ['no manifests', { manifests: [] }, /wrote nothing/],
+  ['no manifests', { manifests: [] }, /wrote nothing.*\nUNTESTED/s],
   ['a wrong label', { manifests: source({ labels: { cpy: 'yes' } }) }, /wrote nothing/],
   ['a wrong namespace', { manifests: source({ namespace: 'kube-system' }) }, /wrote nothing/],
+  [
+    'a wrong namespace, for an operator that writes at its start',
+    { command: operator('boots'), manifests: source({ namespace: 'kube-system' }), only: ['restart'] },
+    /read none of the test's objects, such as ConfigMap kube-system\/a.*\nUNTESTED/s,
+  ],
+  [
+    'no manifests, for an operator that writes at its start',
+    { command: operator('boots'), manifests: [], only: ['restart'] },
+    /read no object.*\nUNTESTED/s,
+  ],
+  ['ignoring all that it writes', { ignore: ['Secret'] }, /writes is ignored \(Secret\).*\nUNTESTED/s],
   ['a wrong name in a step', { steps: [{ delete: source({ name: 'b' }) }] }, /not found/],
   [
     'a wrong label in a step',
