@@ -15,7 +15,7 @@ import {
   type StepTraits,
   unsharedWrite,
 } from './faults.ts';
-import type { Settings } from './options.ts';
+import { hasInput, type Settings } from './options.ts';
 import { noteOrder } from './order.ts';
 import { driverRace, mayMixOrders } from './races.ts';
 import { isClearError } from './replies.ts';
@@ -83,12 +83,16 @@ export class Baseline {
         memoryStreams.length === 0 ||
         (readsMemoryStream && point.id === 'message:1'),
     );
-    this.#noteUntested(settings, traits);
-    this.#noteUnseen(settings);
+    this.#noteUntested(settings, traits, this.#noteUnseen(settings));
+    if (!hasInput(settings)) this.#noteWaiting();
     if (!driver) for (const run of runs.slice(1)) this.#noteOrder(run, 'between runs without faults', true);
   }
 
-  #noteUntested({ only = [], skip = [] }: Settings, traits: readonly StepTraits[]): void {
+  #noteUntested(
+    { only = [], skip = [] }: Settings,
+    traits: readonly StepTraits[],
+    unseen: readonly number[],
+  ): void {
     const { points, steps, memoryStreams, readsMemoryStream } = this.#runs[0]!;
     const scope = this.#scope;
     // A selected type is a gap if it cannot be tested. Without a name, skipping the type closes the gap.
@@ -125,23 +129,36 @@ export class Baseline {
         'driver-race',
       );
     const losable = 'some input is delivered at most once, so a kill or a cut connection can lose it';
-    if (steps.some(isCoreMessage)) untested('disconnect', `${losable}; use a stream`, 'at-most-once');
-    else if (steps.some(({ isAtMostOnce }) => isAtMostOnce))
+    const arrived = steps.filter((_, step) => !unseen.includes(step));
+    if (arrived.some(isCoreMessage)) untested('disconnect', `${losable}; use a stream`, 'at-most-once');
+    else if (arrived.some(({ isAtMostOnce }) => isAtMostOnce))
       scope.warnings.add(`${losable}; that was not tested`);
   }
 
-  #noteUnseen({ messages = [] }: Settings): void {
+  /** Returns the steps whose message did not reach the program. */
+  #noteUnseen({ messages = [] }: Settings): number[] {
     const { checkpoints, points } = this.#runs[0]!;
-    for (const [index, { publish }] of messages.entries()) {
+    return messages.flatMap(({ publish }, index) => {
       const step = index + 1;
       // A stream can pass a message on under another subject.
       const hasWorked = points.some((one) => one.step === step && !PASSIVE_VERBS.includes(one.verb));
-      if (publish && checkpoints[step]!.arrivals === 0 && !hasWorked)
-        this.#scope.addGap(
-          `message ${step} did not reach the program; correct its subject ${publish}, or the consumer's filter`,
-          `no-hit:message:${step}`,
-        );
-    }
+      if (!publish || checkpoints[step]!.arrivals > 0 || hasWorked) return [];
+      this.#scope.addGap(
+        `message ${step} did not reach the program; correct its subject ${publish}, or the consumer's filter`,
+        `no-hit:message:${step}`,
+      );
+      return step;
+    });
+  }
+
+  /** A test without input is for a publisher, which waits for nothing but the changes of a bucket. */
+  #noteWaiting(): void {
+    const waits = this.references[0]!.interests.some((one) => !/ (KV|OBJ)_|^_INBOX\./.test(one));
+    if (waits && !this.#runs[0]!.points.some(({ verb }) => verb === 'deliver' || verb === 'receive'))
+      this.#scope.addGap(
+        'the program waits for messages, but received none; give it messages or a driver on its subjects',
+        'no-hit:messages',
+      );
   }
 
   /** Warns of what a run shows although it has the expected results. */

@@ -27,6 +27,8 @@ import { Traffic } from './traffic.ts';
 
 const OUTPUT_CHARACTERS = 600;
 const POLL_MS = 20;
+/** A shell exits with 126 or 127 if it cannot run a command. */
+const NOT_RUN = /^could not be started|^exited with code 12[67]$/;
 
 export interface RunMode {
   readonly fault?: NatsFault;
@@ -129,7 +131,7 @@ export class NatsRun {
     this.scope.values.placeholders.set(this.#httpUrl, '{http}').set(this.server.runName, '{run-name}');
     const prepare = this.settings.prepare && (await this.runCommand('prepare'));
     if (prepare && !prepare.process!.hasSucceeded)
-      throw this.failure('SETUP', prepare.process!.ending!, prepare);
+      throw this.#notRun(prepare) ?? this.failure('SETUP', prepare.process!.ending!, prepare);
     await this.refresh();
     while (this.instances.length < this.settings.instances) await this.addInstance();
   }
@@ -183,9 +185,18 @@ export class NatsRun {
     return this.scope.values.redact(process!.output).trim().slice(-OUTPUT_CHARACTERS);
   }
 
+  #notRun(command: Instance): TroupeError | undefined {
+    const { ending = '' } = command.process!;
+    const advice = 'correct its path, make it executable, and end the lines of a script with LF, not CRLF';
+    return NOT_RUN.test(ending) ? this.failure('SETUP', `${ending}; ${advice}`, command) : undefined;
+  }
+
+  /** Errors: `SETUP` if a run without a fault cannot run the command. */
   problemsOf(instance: Instance): Difference[] {
     const { name, process } = instance;
     if (process!.hasSucceeded) return [];
+    const error = !this.mode.fault && this.#notRun(instance);
+    if (error) throw error;
     const output = this.lastOutputOf(instance);
     return [
       {
@@ -349,7 +360,9 @@ export class NatsRun {
     const advice = address
       ? `it uses ${address}, but each run has its own server. ` +
         'Read the URL from $NATS_URL, or pass {nats} in an argument or in env'
-      : 'it must use $NATS_URL';
+      : ending
+        ? 'check its command and its output, and that it uses $NATS_URL'
+        : 'it must use $NATS_URL';
     const problem = ending ? `${ending} before it connected` : 'did not connect';
     return this.failure('SETUP', pid === undefined ? ending! : `${problem}; ${advice}`, instance);
   }

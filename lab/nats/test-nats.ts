@@ -2,7 +2,7 @@
 import { systemClock } from '../../messaging/system/clock.ts';
 import { refuse } from '../../schemas/options.ts';
 import { canSeeThreads } from '../programs/process.ts';
-import { runAll, unselectedTexts } from '../programs/runs.ts';
+import { NothingToTest, runAll, unselectedTexts } from '../programs/runs.ts';
 import { type NatsEvidence, natsReport, type ReplayLine } from '../reports/nats-report.ts';
 import { type Outcome, passedResult } from '../reports/test-error.ts';
 import { judge, judgementOf } from '../reports/verdict.ts';
@@ -25,8 +25,8 @@ const NO_FAULT = {
 
 /**
  * Runs a NATS program, written in any language, on a real nats-server with one fault at each step. Rejects with a
- * `TestError` unless the test passes. Other errors: `BAD_REQUEST` for an invalid option; `SETUP` or `TIMEOUT` if the
- * program cannot be tested without faults.
+ * `TestError` unless the test passes. Other errors: `BAD_REQUEST` for an invalid option; `SETUP` or `TIMEOUT` if a
+ * command does not start, or the program is never idle without faults.
  *
  * @example
  * ```ts
@@ -49,7 +49,11 @@ export async function natsOutcome(
 ): Promise<Outcome<NatsReport>> {
   const settings = settingsOf(options);
   const scope = new Scope(settings);
-  const found = await runTest(settings, scope);
+  const found = await runTest(settings, scope).catch((error: unknown) => {
+    if (!(error instanceof NothingToTest)) throw error;
+    scope.addGap(error.message);
+    return { runs: [], notSampled: [], notCompared: [], warnings: [] };
+  });
   const { unexpectedExit, values } = scope;
   const all = {
     seed: settings.seed,

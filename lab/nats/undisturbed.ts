@@ -2,7 +2,7 @@
 import { matchesAny } from '../../messaging/memory/subject-tree.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { canSeeThreads } from '../programs/process.ts';
-import { runAll, type UnexpectedExit } from '../programs/runs.ts';
+import { NothingToTest, runAll, type UnexpectedExit } from '../programs/runs.ts';
 import { type Difference, Expectation, type Results } from './expectation.ts';
 import type { Point, StepTraits } from './faults.ts';
 import type { History, MessageHistory } from './history.ts';
@@ -16,6 +16,7 @@ import { type Checkpoint, type Ending, performSteps } from './steps.ts';
 
 /** With only two, a field with few values would often be equal by chance. */
 const RUNS = [1, 2, 3];
+const MAX_LISTED = 5;
 
 export interface Undisturbed extends Ending {
   readonly journal: Journal;
@@ -33,7 +34,7 @@ export interface Undisturbed extends Ending {
   readonly unexpectedExit?: UnexpectedExit;
 }
 
-/** Errors: `SETUP` if the program does nothing that a fault could change; those of `performSteps`. */
+/** Errors: `NothingToTest` if the program does nothing that a fault could change; those of `performSteps`. */
 export async function runUndisturbed(
   settings: Settings,
   scope: Scope,
@@ -50,16 +51,13 @@ export async function runUndisturbed(
   } = run;
   if (ending.problems.length === 0) {
     if (points.every(({ verb }) => verb === 'message' || verb === 'fetch' || verb === 'list'))
-      throw run.failure(
-        'SETUP',
-        'received no message and sent none; give it messages or a driver on its subjects',
-      );
+      throw nothingToTest(run, `received no message and sent none; ${inputAdvice(settings)}`);
     const hasWritten = journal.writes.size > 0 || client.replies.length > 0;
     const hasResults = ending.checkpoints.some(({ results }) => results.entries.length > 0);
     if (!(hasWritten && hasResults) && !settings.check && !settings.dump)
-      throw run.failure(
-        'SETUP',
-        'left no result to compare; send its HTTP calls to $HTTP_URL, or add a dump, a request or a check',
+      throw nothingToTest(
+        run,
+        'left no result to compare; ignore less, send its HTTP calls to $HTTP_URL, or add a dump, a request or a check',
       );
   }
   const acknowledging = [...store.consumers].filter(([, { config }]) => config.ack_policy !== 'none');
@@ -81,6 +79,16 @@ export async function runUndisturbed(
     wasTraced: mode.watch === 'strace',
     unexpectedExit: run.unexpectedExit,
   };
+}
+
+const nothingToTest = (run: NatsRun, problem: string): NothingToTest =>
+  new NothingToTest(run.failure('SETUP', problem).message);
+
+function inputAdvice({ messages = [] }: Settings): string {
+  const subjects = [...new Set(messages.map(({ publish, request }) => publish ?? request))].filter(Boolean);
+  return subjects.length > 0
+    ? `correct the subject ${subjects.slice(0, MAX_LISTED).join(', ')}, or the consumer's filter`
+    : 'give it messages or a driver on its subjects';
 }
 
 const resultsOf = ({ checkpoints }: Undisturbed): Results => checkpoints.at(-1)!.results;

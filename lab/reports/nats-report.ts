@@ -33,9 +33,10 @@ export function natsReport(evidence: NatsEvidence, gaps: readonly Gap[], replay:
     summary: summaryOf(evidence),
     cases: runs.map(caseOf),
     findings,
-    gaps: gaps.map(({ message, name, faultId }) => {
+    gaps: gaps.map(({ message: text, name, faultId }) => {
+      const [message = '', ...details] = text.split('\n');
       const run = runs.find(({ fault }) => fault.id === faultId);
-      const problem = { type: 'not-tested', message, name };
+      const problem = { type: 'not-tested', message, name, details };
       if (!run) return problem;
       return { ...problem, cases: [caseOf(run)], ...shown([], run.events, [`Replay: ${replay(faultId)}`]) };
     }),

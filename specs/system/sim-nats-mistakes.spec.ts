@@ -22,6 +22,7 @@ const worker = (...words: string[]) => [
   'specs/support/nats-programs/workers.mjs',
   ...words,
 ];
+const BOOT = `fetch(process.env.HTTP_URL, { method: 'POST', headers: { 'idempotency-key': 'boot' } }).then(() => import('./' + process.argv[1]))`;
 const ownConsumer = { streams: [{ name: 'ORDERS', subjects: ['orders.*'] }] };
 const run = (options: Options) =>
   testNats({
@@ -45,20 +46,38 @@ test.concurrent('the fixed worker passes three times with default options, which
 
 test.concurrent.each<[string, Options, RegExp]>([
   ['none', {}, /repeated work.*\nFAIL/s],
-  ['a wrong path of the program', { command: example('bugy') }, /exited with code 1 before it connected/],
+  [
+    'a wrong path of the program',
+    { command: example('bugy') },
+    /exited with code 1 before it connected; check its command/,
+  ],
   ['a wrong name of the consumer', configOf(yaml.replace('billing', 'biling')), /exited with code 1/],
-  ['a wrong subject', configOf(yaml.replaceAll('orders.new', 'order.new')), /received no message/],
-  ['no messages', { messages: [] }, /received no message/],
+  [
+    'a wrong subject',
+    configOf(yaml.replaceAll('orders.new', 'order.new')),
+    /received no message.*subject order\.new.*\nUNTESTED/s,
+  ],
+  ['no messages', { messages: [] }, /received no message.*\nUNTESTED/s],
+  [
+    'no messages, for a worker that writes at its start',
+    { messages: [], command: ['node', '-e', BOOT, example('buggy')[1]!], only: ['kill'] },
+    /Not tested: the program waits for messages, but received none.*\nUNTESTED/s,
+  ],
   ['a driver that sends nothing', { messages: [], driver: 'true' }, /received no message/],
   ['a check that cannot fail', { check: 'true' }, /repeated work.*\nFAIL/s],
-  ['a wrong path of the check', { check: './chek' }, /the check: exited with code 127.*\nFAIL/s],
+  [
+    'a wrong path of the check',
+    { check: './chek' },
+    /^the check exited with code 127; correct its path.*CRLF/,
+  ],
+  ['a wrong path of the driver', { messages: [], driver: './drvie' }, /^the driver exited with code 127/],
   ['a wrong name in ignore', { ignore: ['balance'] }, /repeated work.*\nFAIL/s],
-  ['ignoring the only result', { ignore: ['balances'] }, /left no result to compare/],
+  ['ignoring the only result', { ignore: ['balances'] }, /left no result to compare.*\nUNTESTED/s],
   ['a wrong fault ID', { only: ['ack-lost:ORDER:1'] }, /has no fault ack-lost:ORDER:1/],
   [
     'a wrong subject of one message',
     { ...configOf(yaml.replace('orders.new', 'order.new')), only: ['kill:message:2'] },
-    /Not tested: message 1 did not reach the program.*"no-hit:message:1".*\nUNTESTED/s,
+    /^(?!.*at-most-once).*Not tested: message 1 did not reach the program.*"no-hit:message:1".*\nUNTESTED/s,
   ],
   [
     'a fault type that does not apply',
@@ -133,6 +152,8 @@ test('the headline, the exit code and junit.xml of the command agree on a gap', 
   try {
     expect(await sim('')).toEqual([3, 'UNTESTED', '1']);
     expect(await sim('--accept no-hit:message:1')).toEqual([0, 'PASS', '0']);
+    files['t.yaml'] = yaml.replaceAll('orders.new', 'order.new');
+    expect(await sim('')).toEqual([3, 'UNTESTED', '1']);
   } finally {
     await rig.stop();
   }

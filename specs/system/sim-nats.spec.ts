@@ -229,8 +229,6 @@ describe('troupe sim nats', () => {
     ['the program could not be started', '-- ./no-such-program', config],
     ['the program exited with code 1', '-- false', config],
     ['the program did not connect', '-- sleep 600', config],
-    ['received no message and sent none', fixed, config.replaceAll('orders.new', 'order.new')],
-    ['left no result to compare', fixed, `${config}ignore: [balances]`],
     ['t.yaml:1: stream: Forbidden: unknown field', '-- true', 'stream: []'],
     ['t.yaml:2: messages[0]', '-- true', 'messages:\n- { publish: a, request: b }'],
     ['t.yaml:1: streams[0]', '-- true', 'streams: [{ name: A, maxAge: 1 }]'],
