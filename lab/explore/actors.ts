@@ -137,7 +137,8 @@ export class Actors {
   /** Errors: `BAD_REQUEST` for an unknown kind. */
   views<Context>(kind: string, among: Iterable<TrackedActor> = this.live.values()): ExploredActor<Context>[] {
     const names = new Set(this.#definitions.map((one) => one.kind.kind));
-    if (!names.has(kind)) refuse('actors(kind)', `must be one of the names ${[...names].join(', ')}`);
+    if (!names.has(kind))
+      refuse('actors(kind)', `"${kind}" must be one of the names ${[...names].join(', ')}`);
     return [...among]
       .filter((one) => one.kind === kind)
       .map((one) => this.view(one) as ExploredActor<Context>);

@@ -96,10 +96,13 @@ export class KindEvents {
   /** Errors: `BAD_REQUEST` for a sample. */
   candidates(run: Run, id: string, random: Random): Candidate[] {
     const { kind } = this.#definition.kind;
-    return (run.app.events?.[kind] ?? [...this.types.keys()]).flatMap((sample): Candidate[] => {
+    return (run.app.events?.[kind] ?? [...this.types.keys()]).flatMap((sample, index): Candidate[] => {
       if (typeof sample === 'string')
         return [{ type: sample, draw: (dice) => this.#draw(run, sample, dice) }];
       const event = typeof sample === 'function' ? sample(toolsOf(run, id, random)) : sample;
+      const [{ eventFunctions }, name] = [run.knowledge, `${kind}[${index}]`];
+      if (typeof sample === 'function' && !eventFunctions.get(name))
+        eventFunctions.set(name, event !== undefined);
       if (event === undefined) return [];
       if (!isEvent(event))
         refuse(`app.events.${kind}`, 'a function must return an event with a type, or nothing');

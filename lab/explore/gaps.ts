@@ -76,6 +76,10 @@ export function gapsOf(run: Run, totals: Totals, hasFindings: boolean): Reported
     ...broken,
     ...untested(mostlySkipsAtRest ? [restless] : [], 'unfinished-runs'),
     ...(events > 0 ? unusedKinds(run, totals) : []),
+    ...[...knowledge.eventFunctions].flatMap(([name, hasReturned]) => {
+      const text = `The function events.${name} never returned an event. Add its return, or correct its condition.`;
+      return untested(hasReturned ? [] : [text], `no-event:${name}`);
+    }),
   ];
 }
 

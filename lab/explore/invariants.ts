@@ -1,6 +1,9 @@
 // Notices an invariant that cannot fail: by what it returns, or by the kinds that it asks for.
 import { isNativeError, isPromise } from 'node:util/types';
+import { messageOf } from '../../actors/machines/index.ts';
+import { hasCode } from '../../schemas/errors.ts';
 import type { ExploredState } from './options.ts';
+import type { Finding } from './result.ts';
 
 export const INVARIANTS: readonly string[] = ['always', 'whenIdle', 'atRest'];
 
@@ -20,6 +23,14 @@ export function ignoredResult(result: unknown): string | undefined {
 
 const mayFail = (item: unknown): boolean =>
   item === false || typeof item === 'string' || isPromise(item) || ignoredResult(item) !== undefined;
+
+/** An invariant that throws does not hold, unless it has asked for a kind or a state that does not exist. */
+export function thrownBy(check: Finding['check'], cause: unknown): Finding {
+  const text = messageOf(cause);
+  return hasCode(cause, 'BAD_REQUEST') && /^(actors\(kind\)|matches\(state\)):/.test(text)
+    ? { check: 'untested', subject: check, cause, message: `${check} cannot be checked: ${text}` }
+    : { check, cause, message: `${check} does not hold: ${text}` };
+}
 
 /** Adds each kind whose actors are read to `kinds`. */
 export function noting(state: ExploredState, kinds: Set<string>): ExploredState {

@@ -43,6 +43,8 @@ export class Knowledge {
   readonly accepted = new Map<string, Finding>();
   /** The kinds whose actors an invariant has asked for. */
   readonly inspected = new Set<string>();
+  /** By `Kind[index]` of each function in `events` that was called: whether it has returned an event. */
+  readonly eventFunctions = new Map<string, boolean>();
   /** True once `whenIdle` has been checked. */
   wasIdle = false;
 

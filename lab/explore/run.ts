@@ -13,7 +13,7 @@ import { BareEvents } from './bare-events.ts';
 import { deadEndOf } from './chart.ts';
 import { Clients } from './clients.ts';
 import { identityOf } from './findings.ts';
-import { ignoredResult, noting } from './invariants.ts';
+import { ignoredResult, noting, thrownBy } from './invariants.ts';
 import type { Knowledge } from './knowledge.ts';
 import { type AppSource, checkApp, type ExploredApp, type ExploredState } from './options.ts';
 import { Replicas } from './replicas.ts';
@@ -488,12 +488,7 @@ export class Run implements RunScope {
           message: `${check} does not hold${verdict ? `: ${verdict}` : ''}`,
         });
     } catch (cause) {
-      this.fail({
-        check,
-        cause,
-        code: this.app[check],
-        message: `${check} does not hold: ${messageOf(cause)}`,
-      });
+      this.fail({ ...thrownBy(check, cause), code: this.app[check] });
     }
   }
 }

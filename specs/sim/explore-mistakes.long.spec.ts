@@ -46,7 +46,7 @@ test('the correct twin passes three times with default options', async () => {
 // biome-ignore format: a table
 test.each<[string, object, string]>([
   ['a misspelled invariant', { always: undefined, allways: broken.always }, 'allways'],
-  ['a misspelled kind in an invariant', { always: ({ actors }: any) => !actors('Stok').some(isOversold) }, 'must be one of the names'],
+  ['a misspelled kind in an invariant', { always: ({ actors }: any) => !actors('Stok').some(isOversold) }, 'cannot be checked: actors(kind): "Stok"'],
   ['a misspelled state', { always: ({ actors }: any) => !actors('Door').some((one: any) => one.matches('opne')) }, 'no state "opne"'],
   ['a misspelled kind in ids', { ids: { Stok: ['tea'] } }, 'the kinds are'],
   ['a misspelled event', { events: { Stock: ['sel'] } }, 'no event "sel"'],
@@ -54,6 +54,7 @@ test.each<[string, object, string]>([
   ['no events for the checked kind', { events: { Stock: [] } }, 'No Stock was created'],
   ['no IDs for the checked kind', { ids: { Stock: [] } }, 'No Stock was created'],
   ['a sample that forgets to return', { events: { Stock: [() => {}] } }, 'No Stock was created'],
+  ['one such sample of two', { always: undefined, events: { Stock: ['sell', () => {}] } }, 'events.Stock[1] never returned'],
   ['no events at all', { events: { Stock: [], Door: [] } }, 'No actor accepted an event'],
   ['an asynchronous invariant', { always: async (state: any) => broken.always(state) }, 'must be synchronous'],
   ['a forgotten call', { always: () => broken.always }, 'returned a function'],
@@ -79,6 +80,12 @@ test.each<[string, object, string]>([
 test('no events at all do not pass with strict: false', async () => {
   const app = { ...broken, events: { Stock: [], Door: [] } };
   await expect(explore(app, { ...few, strict: false })).rejects.toThrow(/No actor accepted.*\nUNTESTED/s);
+});
+
+test('a sample that returns an event only in some states passes', async () => {
+  const sellAgain = ({ actors }: any) => (actors('Stock')[0] ? { type: 'sell' } : undefined);
+  const app = { ...shop(false), events: { Stock: ['sell', sellAgain] } };
+  expect(await explore(app, few)).toMatchObject({ verdict: 'passed' });
 });
 
 test('a function that forgets to return the application does not pass', async () => {
