@@ -1,5 +1,5 @@
 // `troupe sim check`: finds the outages that a set of manifests will have, and prints and writes the reports.
-import { rm, writeFile } from 'node:fs/promises';
+import { readdir, rm, writeFile } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from 'commander';
@@ -42,6 +42,7 @@ export interface CheckFlags extends RunFlags {
 const EXPERIMENTS_PER_WORKER = 25;
 
 const SARIF_FILE = 'report.sarif';
+const REPLAY_FILE = /^replay-\d+-[a-z-]+\.json$/;
 
 const HELP = `
 Only errors count as found. --accept takes what was not tested; accept a finding by its annotation or in the Check.
@@ -103,7 +104,7 @@ export function declareCheck(sim: Command): void {
     .option('-o, --output <format>', 'output format: json, junit, html or sarif')
     .addHelpText('after', HELP);
   declareChartFlags(command);
-  declareVerdictFlags(command);
+  declareVerdictFlags(command, 'gap');
 }
 
 /** Resolves to the exit code. */
@@ -123,7 +124,7 @@ export async function check(session: Session, args: readonly string[], flags: Ch
       `invalid argument "${cause}" for "--accept" flag: annotate the object with "${ACCEPT_ANNOTATION}: ${cause}"`,
     );
   await prepareDelivery(flags, ['sarif']);
-  if (flags.report !== undefined) await rm(join(flags.report, SARIF_FILE), { force: true });
+  if (flags.report !== undefined) await removeOwnFiles(flags.report);
   const replays = new Map<string, ReplayFile>();
   const replayOf: CheckOptions['replayOf'] = ({ id, seed, experiment, advisory }, file) => {
     if (flags.report === undefined)
@@ -148,6 +149,11 @@ export async function check(session: Session, args: readonly string[], flags: Ch
     for (const line of await fixFiles(shown, input)) session.warn(line);
   }
   return exitCode;
+}
+
+async function removeOwnFiles(directory: string): Promise<void> {
+  for (const name of await readdir(directory))
+    if (name === SARIF_FILE || REPLAY_FILE.test(name)) await rm(join(directory, name));
 }
 
 async function runCheck(

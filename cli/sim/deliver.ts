@@ -30,9 +30,9 @@ export const EXIT_CODES_HELP =
   'Exit codes: 0 if it tested and found nothing, 1 if it found something, 2 for invalid input or another error,\n' +
   '3 if something was not tested.';
 
-export function declareVerdictFlags(command: Command): Command {
+export function declareVerdictFlags(command: Command, acceptable = 'finding or gap'): Command {
   return command
-    .option('--accept <name>', 'accept the finding or gap with this name; may be repeated', collectRepeated)
+    .option('--accept <name>', `accept the ${acceptable} with this name; may be repeated`, collectRepeated)
     .option('--strict', 'do not pass if something was not tested (default)')
     .option('--no-strict', 'only warn of what was not tested');
 }

@@ -4,14 +4,14 @@ import { existsSync, statSync } from 'node:fs';
 import { cp, mkdtemp, realpath, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
-import { skippedDirectory } from '../../lab/check/gaps.ts';
+import { skippedPath } from '../../lab/check/gaps.ts';
 import type { InputOptions, Source } from '../../lab/check/input.ts';
 import { runTool } from '../../lab/registry/tool.ts';
 import { UsageError } from '../errors.ts';
 import type { Io } from '../io.ts';
 import type { ChartFlags } from './flags.ts';
 import { isChart, renderingSources } from './render.ts';
-import { skippedSubdirectories } from './subdirectories.ts';
+import { skippedNames } from './skipped-manifests.ts';
 
 const TIMEOUT_MS = 120_000;
 const SHALLOW_HINT =
@@ -90,7 +90,7 @@ export class Revisions implements AsyncDisposable {
     const read = renderingSources(this.#io, paths, { ...options, values: options.values && values });
     const skipped: string[][] = [];
     for (const [at, path] of paths.entries()) {
-      const names = options.recursive ? [] : await skippedSubdirectories(path, paths);
+      const names = await skippedNames(path, paths, options.recursive);
       skipped.push(names.map((name) => join(places[at]!.path, name)));
     }
     const sources: Side['sources'] = async (path, recursive) => {
@@ -99,7 +99,7 @@ export class Revisions implements AsyncDisposable {
       const [unread] = skipped[paths.indexOf(path)]!;
       const all = await read(path, recursive).catch((error: Error) => {
         if (!place.revision && !unread) throw error;
-        const hint = unread ? `\n${skippedDirectory(unread).message}` : '';
+        const hint = unread ? `\n${skippedPath(unread).message}` : '';
         throw new UsageError((place.revision ? rename(error.message) : error.message) + hint);
       });
       if (!place.revision) return all;

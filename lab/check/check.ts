@@ -35,7 +35,7 @@ import {
   type Observation,
   type Patch,
 } from './findings.ts';
-import { imageGaps, notApplicable, notRun, notStarted, workloadGaps } from './gaps.ts';
+import { customWorkloadGaps, imageGaps, notApplicable, notRun, notStarted, workloadGaps } from './gaps.ts';
 import { type CheckInput, withNamespaces } from './input.ts';
 import { installPrevious } from './installed.ts';
 import { withoutDevices } from './nodes.ts';
@@ -200,6 +200,7 @@ class Check {
       ],
       gaps: [
         ...workloadGaps(given.workloads),
+        ...customWorkloadGaps(given.objects),
         ...imageGaps([...given.workloads, ...sideOf(given.release.before).workloads], config.images),
         ...this.#gaps,
         ...outcomes.flatMap((one) => (Array.isArray(one) ? [] : one)),

@@ -1,7 +1,12 @@
 // What a check was asked to test and did not.
+import { isPlainObject } from '../../schemas/json.ts';
+import { BUILT_IN } from '../../schemas/kinds.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import { labelOf } from '../engine/objects.ts';
 import type { Problem } from '../reports/model.ts';
 import type { ImageBehavior } from '../scenarios/scenario.ts';
 import { containerFields, type Workload } from './application.ts';
+import { valueAt } from './patch.ts';
 import { behaviorFor } from './trial.ts';
 
 /** `Deployment default/web` becomes `deployment/default/web`, as in the configuration. */
@@ -11,8 +16,10 @@ function gap(type: string, subjects: readonly string[], message: string): Proble
   return { type, name: [type, ...subjects].join(':'), message };
 }
 
-export const skippedDirectory = (path: string): Problem =>
-  gap('skipped', [path], `${path} has manifests that were not read: add -R, or pass it as a path`);
+export function skippedPath(path: string): Problem {
+  const advice = /\.(ya?ml|json)$/i.test(path) ? 'write its extension in lower case' : 'add -R';
+  return gap('skipped', [path], `${path} has manifests that were not read: ${advice}, or pass it as a path`);
+}
 
 export const notStarted = (label: string): Problem =>
   gap(
@@ -41,6 +48,26 @@ export function workloadGaps(workloads: readonly Workload[]): Problem[] {
     .map(({ label }) =>
       gap('no-replicas', [nameOf(label)], `${label} has 0 replicas: set the number that it has when it runs`),
     );
+}
+
+/** The custom resources that run pods. No controller creates those in a check. */
+export function customWorkloadGaps(objects: readonly KubeObject[]): Problem[] {
+  const advice = 'pass a Deployment or a Job with that template in its place';
+  return objects
+    .filter((object) => !BUILT_IN.of(object) && hasPodTemplate(object.spec))
+    .map(labelOf)
+    .map((label) =>
+      gap('custom-workload', [nameOf(label)], `${label} has a pod template that was not checked: ${advice}`),
+    );
+}
+
+/** It does not search lists, in which policies have their patterns for pods. */
+function hasPodTemplate(value: unknown): boolean {
+  if (!isPlainObject(value)) return false;
+  return (
+    valueAt(value, 'template.spec.containers[0].image') !== undefined ||
+    Object.values(value).some(hasPodTemplate)
+  );
 }
 
 /** The images that the configuration describes and no workload has. */

@@ -12,7 +12,7 @@ import { labelOf } from '../engine/objects.ts';
 import type { Release } from './application.ts';
 import { keysOf } from './created-stubs.ts';
 import type { Edit } from './findings.ts';
-import { skippedDirectory } from './gaps.ts';
+import { skippedPath } from './gaps.ts';
 import { withEdits, withField, withFieldEdits } from './patch.ts';
 import { changedKeys, counterpart, inNextVersion, uniqueOf, valuesOf } from './release.ts';
 import { stubsFor } from './stubs.ts';
@@ -115,7 +115,7 @@ function inputOf(options: InputOptions, parsed: Parsed, old?: Parsed): CheckInpu
     asCreated,
   );
   if (own.length === 0) {
-    const hint = options.skipped?.[0] ? `\n${skippedDirectory(options.skipped[0]).message}` : '';
+    const hint = options.skipped?.[0] ? `\n${skippedPath(options.skipped[0]).message}` : '';
     throw new UsageError(`no objects to check in ${options.paths.join(', ')}${hint}`);
   }
   const stubs = stubsFor(own);

@@ -11,7 +11,7 @@ import {
   type Patch,
   SEVERITIES,
 } from './findings.ts';
-import { skippedDirectory } from './gaps.ts';
+import { skippedPath } from './gaps.ts';
 
 export interface Result {
   readonly experiment: string;
@@ -45,7 +45,7 @@ export function summarize(options: CheckOptions, collected: Collected): CheckRep
     findings: byWorkload(findings).flatMap(([, group]) => group),
     accepted: all.filter(({ acceptedBy }) => acceptedBy !== undefined),
     experiments,
-    gaps: [...input.skipped.map(skippedDirectory), ...collected.gaps],
+    gaps: [...input.skipped.map(skippedPath), ...collected.gaps],
     assumptions: [
       ...cluster,
       ...input.assumptions,
@@ -55,7 +55,10 @@ export function summarize(options: CheckOptions, collected: Collected): CheckRep
     warnings: [
       ...input.warnings,
       ...scenarios.map(({ file }) => `${file} is not used: run it with troupe sim run --scenario ${file}`),
-      ...unused.map(({ id, origin }) => `${id} is accepted but was not found (${origin})`),
+      ...unused.map(
+        ({ id, object, origin }) =>
+          `${id} is accepted but was not found${object ? ` on ${object.replace(' ', '/')}` : ''} (${origin})`,
+      ),
     ],
     seed,
     runs,

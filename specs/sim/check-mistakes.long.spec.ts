@@ -1,5 +1,5 @@
 // Each mistake in setting up `troupe sim check` for manifests with an outage: none passes.
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { Io } from '../../cli/io.ts';
@@ -15,6 +15,7 @@ import { checkConfig } from './support/check.ts';
 const root = mkdtempSync(join(tmpdir(), 'troupe-check-'));
 const SETTINGS = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'settings' } };
 const SINGLE = app('shop', 1, PROBED);
+const TEMPLATE = { spec: { containers: [{ name: 'shop', image: 'shop:1' }] } };
 const spread = ['kubernetes.io/hostname', 'topology.kubernetes.io/zone'].map((topologyKey) => ({
   topologyKey,
   maxSkew: 1,
@@ -35,6 +36,10 @@ const FILES: Record<string, readonly object[]> = {
   'settings.yaml': [SETTINGS],
   'zero.yaml': app('shop', 0, PROBED),
   'custom.yaml': [object('argoproj.io/v1alpha1', 'Rollout', 'shop', { replicas: 1 })],
+  'rollout.yaml': [object('argoproj.io/v1alpha1', 'Rollout', 'shop', { template: TEMPLATE })],
+  'policy.yaml': [object('kyverno.io/v1', 'Policy', 'tags', { rules: [{ spec: { template: TEMPLATE } }] })],
+  'upper/web/web.yaml': CORRECT,
+  'upper/web/shop.YAML': SINGLE,
   'invalid.yaml': app('web', -1),
   'blocked.yaml': app('shop', 1, { resources: { requests: { cpu: '100' } } }),
   'accepting.yaml': [checkConfig({ accept: [{ id: 'unschedulable' }] })],
@@ -93,6 +98,9 @@ test.each([
   ['a wrong path', '~/singel.yaml', 2, 'does not exist'],
   ['a file without a workload', '~/settings.yaml', 3, 'The manifests contain no workload'],
   ['a workload of an operator', '~/custom.yaml', 3, 'The manifests contain no workload'],
+  ['a custom workload beside another', '~/correct ~/rollout.yaml --only install', 3, 'Rollout default/shop has a pod template'],
+  ['an extension in upper case', '~/upper/web --only install', 3, 'shop.YAML has manifests that were not read: write its'],
+  ['such an extension in a subdirectory', '~/upper -R --only install', 3, '~/upper/web/shop.YAML has manifests'],
   ['no replicas', '~/zero.yaml', 3, 'Deployment default/shop has 0 replicas'],
   ['no replicas beside a workload', '~/correct ~/zero.yaml --only install', 3, 'default/shop has 0 replicas'],
   ['only subdirectories', '~/below', 2, '~/below/shop has manifests that were not read: add -R'],
@@ -103,7 +111,7 @@ test.each([
   ['an experiment for other workloads', '~/single.yaml --only hung-job', 3, 'hung-job applies to no workload'],
   ['one such experiment of two', '~/single.yaml --only install --only zone-loss', 3, 'zone-loss applies to no'],
   ['a misspelled image', '~/correct --config ~/images.yaml --only install', 3, 'spec.images[0] of the Check matches no'],
-  ['a misspelled object to accept', '~/single.yaml --config ~/misnamed.yaml --only node-loss', 1, 'single-replica'],
+  ['a misspelled object to accept', '~/single.yaml --config ~/misnamed.yaml', 1, 'not found on deployment/shp'],
   ['an accepted workload that does not start', '~/blocked.yaml --config ~/accepting.yaml', 3, 'does not start'],
   ['an old error that stops the workload', '--from ~/blocked.yaml ~/blocked.yaml --fail-on new', 3, 'does not start'],
   ['an invalid previous release', '--from ~/invalid.yaml ~/correct --only upgrade', 3, 'upgrade did not run'],
@@ -113,6 +121,9 @@ test.each([
 });
 
 test.each([
+  ['~/upper/web ~/upper/web/shop.YAML', 'on 2 workloads'],
+  ['~/correct ~/policy.yaml', 'PASS'],
+  ['~/correct ~/rollout.yaml --accept custom-workload:rollout/default/shop', 'Accepted: custom-workload:'],
   ['~/partly -R', 'on 2 workloads'],
   ['~/partly ~/partly/shop/prod', 'on 2 workloads'],
   ['~/partly ~/partly/shop/prod/app.yaml', 'on 2 workloads'],
@@ -135,6 +146,13 @@ test('every report says that something was not tested', async () => {
   expect(JSON.parse(read('report.sarif')).runs[0].invocations).toMatchObject([
     { executionSuccessful: false },
   ]);
+});
+
+test('a check that ends with an error leaves no file of an earlier report', async () => {
+  await check('~/blocked.yaml --report ~/stale');
+  expect(readdirSync(join(root, 'stale'))).toContain('replay-1-unschedulable.json');
+  await check('~/singel.yaml --report ~/stale');
+  expect(readdirSync(join(root, 'stale'))).toEqual([]);
 });
 
 test('SARIF calls a check that fails a successful run, also if its finding leaves a gap', async () => {

@@ -1,4 +1,4 @@
-// Finds the subdirectories with manifests that a command does not read without `-R`.
+// Finds the manifests that a command does not read: in subdirectories, or with an extension such as `.YAML`.
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { MANIFEST_NAME } from '../../daemon/manifest-files.ts';
@@ -10,12 +10,23 @@ import { isRendered } from './render.ts';
 const API_VERSION = /\bapiVersion["']?\s*:\s*["']?([^\s"',}]*)/g;
 
 /** Resolves to names in the directory `path`. What `given` names is read anyway, and does not count. */
-export async function skippedSubdirectories(path: string, given: readonly string[]): Promise<string[]> {
+export async function skippedNames(
+  path: string,
+  given: readonly string[],
+  recursive = false,
+): Promise<string[]> {
   if (path === '-' || isRendered(path)) return [];
   const read = new Set(given.map((one) => resolve(one)));
   const names: string[] = [];
-  for (const entry of await entriesOf(path, read))
-    if (entry.isDirectory() && (await hasManifest(join(path, entry.name), read))) names.push(entry.name);
+  for (const entry of await entriesOf(path, read)) {
+    const { name } = entry;
+    const inner = join(path, name);
+    if (!entry.isDirectory()) {
+      if (!MANIFEST_NAME.test(name) && (await isManifest(inner).catch(() => false))) names.push(name);
+    } else if (recursive)
+      names.push(...(await skippedNames(inner, given, true)).map((one) => join(name, one)));
+    else if (await hasManifest(inner, read)) names.push(name);
+  }
   return names.sort();
 }
 
@@ -38,7 +49,7 @@ async function hasManifest(directory: string, read: ReadonlySet<string>): Promis
 
 /** It does not parse the file, so that a template or a broken manifest counts too. Scenarios do not. */
 async function isManifest(path: string): Promise<boolean> {
-  if (!MANIFEST_NAME.test(path)) return false;
+  if (!MANIFEST_NAME.test(path.toLowerCase())) return false;
   const stats = await stat(path);
   if (!stats.isFile() || stats.size > MAX_MANIFEST_BYTES) return false;
   const text = decodeText(await readFile(path), path);
