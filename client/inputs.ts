@@ -2,6 +2,7 @@
 
 import type { ActorId } from '../messaging/identity.ts';
 import { isDryRun } from '../messaging/verb-options.ts';
+import { TroupeError } from '../schemas/errors.ts';
 import { parseManifests } from '../schemas/manifest.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { orThrow } from '../schemas/or-throw.ts';
@@ -21,11 +22,16 @@ export function containerNamesOf(pod: KubeObject): {
   return { all, default: marked && all.includes(marked) ? marked : own[0] };
 }
 
+/** One line with a dot or a slash, which is neither a mapping nor a comment. */
+const PATH = /^(?=.*[./])(?!\.\.\.$)[\w./~-][\w./~@ -]*$/;
+
 export function parseObjects(
   desired: string | object,
   onWarning?: (warning: string) => void,
 ): readonly KubeObject[] {
   if (typeof desired !== 'string') return Array.isArray(desired) ? desired : [desired as KubeObject];
+  if (PATH.test(desired))
+    throw new TroupeError('BAD_REQUEST', 'a manifest looks like a path: read the file, and pass its text');
   return orThrow(parseManifests(desired, 'manifest', { onWarning })).map(({ value }) => value as KubeObject);
 }
 

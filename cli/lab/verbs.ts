@@ -41,6 +41,7 @@ export function declareLab(lab: Command): void {
       '--profile <name>',
       "kubernetes, or troupe, if you deploy on Troupe (default: the scenario's, or kubernetes)",
     );
+  run.options.find(({ long }) => long === '--scenario')!.description += ' (required)';
 }
 
 function addVerb(

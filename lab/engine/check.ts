@@ -11,6 +11,8 @@ export interface Problem {
   readonly details?: ViolationDetails;
   /** What the option `accept` calls it. */
   readonly name?: string;
+  /** The check gave no verdict, so the run goes on and has a gap. */
+  readonly isGap?: boolean;
 }
 
 export interface Check {

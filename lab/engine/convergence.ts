@@ -60,9 +60,10 @@ const RULES: { readonly [Name in keyof KindsByName]?: Rule<KindsByName[Name]> } 
     const selector = serviceSelector(service);
     if (!selector || state.isAvailable(`${namespace}/${name}`) || state.isMisconfigured(service))
       return false;
-    return (
-      state.readyPods({ namespace, selector }).length > 0 && 'is unavailable although it selects ready pods'
-    );
+    if (state.readyPods({ namespace, selector }).length === 0) return false;
+    const ports = (service.spec?.ports ?? []).map(({ port, targetPort = port }) => targetPort).join(', ');
+    const advice = ports && `. Check that they listen on its targetPort ${ports}`;
+    return `is unavailable although it selects ready pods${advice}`;
   },
 };
 

@@ -8,6 +8,7 @@ import {
   isListed,
   type Scenario,
 } from '../scenarios/scenario.ts';
+import { formatMs } from './explanation.ts';
 import { OTHER_WORK_NAMESPACE } from './other-work.ts';
 import type { RunProblem, RunResult } from './result.ts';
 import { endsWithExec } from './unchecked.ts';
@@ -42,9 +43,16 @@ export function coverageGaps(world: LabWorld, inputs: Inputs, run: Run): RunProb
     );
   for (const spec of scenario.invariants.filter(isListed)) {
     const label = spec.name ?? spec.id;
-    const reason = whyItCannotFail(spec, world, manifests, run);
+    const reason =
+      whyItCannotFail(spec, world, manifests, run) ||
+      ('maxGapMs' in spec && excessOf(spec.maxGapMs, scenario));
     if (reason)
       gaps.push(gap('no-check', `${spec.type} (${label}) could not fail: ${reason}`, `no-check:${label}`));
+  }
+  for (const { name, mode, limitMs } of invariants) {
+    const reason = mode === 'always' && excessOf(limitMs, scenario);
+    if (reason)
+      gaps.push(gap('no-check', `invariant "${name}" could not fail: ${reason}`, `no-check:${name}`));
   }
   for (const { service, spans } of run.timeline.services) {
     const message = `Service ${service} was never available. Check its selector, its ports and its pods`;
@@ -52,6 +60,15 @@ export function coverageGaps(world: LabWorld, inputs: Inputs, run: Run): RunProb
       gaps.push(gap('unavailable', message, `unavailable:${service}`));
   }
   return gaps;
+}
+
+/** A lapse that outlasts the fault phase prolongs the run, so a limit can still fail during the recovery. */
+function excessOf(maxGapMs: number, { durationMs, invariants }: Scenario): string | false {
+  const limits = invariants.flatMap((spec) => (spec.type === 'converges' ? spec.withinMs : []));
+  if (limits.length === 0) return false;
+  const runMs = durationMs + Math.min(...limits);
+  const run = `the ${formatMs(runMs)} that spec.duration and converges allow the run`;
+  return maxGapMs > runMs && `its maxGap of ${formatMs(maxGapMs)} exceeds ${run}. Lower it`;
 }
 
 function hasDisturbance({ steps, images }: Scenario): boolean {

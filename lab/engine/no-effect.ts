@@ -1,14 +1,12 @@
 // Explains the faults and steps that had no effect. A run has not tested what such a step was written for.
 import type { StreamDelivery } from '../../messaging/simulated-invocation.ts';
-import {
-  type FaultStep,
-  flattenSteps,
-  type Scenario,
-  type Step,
-  type WorldName,
-} from '../scenarios/scenario.ts';
-import { isFault } from './plan.ts';
+import { type FaultStep, flattenSteps, type Scenario, type Step } from '../scenarios/scenario.ts';
+import { formatMs } from './explanation.ts';
+import { durationOf, isFault } from './plan.ts';
 import type { RunProblem, RunResult, StepResult } from './result.ts';
+
+/** Steps take a moment to start, so a fault that is meant to end with the fault phase ends a little later. */
+const LATE_END_MS = 1_000;
 
 /** What a step reports while it runs. */
 export interface StepOutcome {
@@ -55,7 +53,6 @@ export function stepGap(type: string, step: Pick<Step, 'id' | 'type' | 'name'>, 
 export function stepGaps(
   scenario: Scenario,
   runs: readonly Pick<RunResult, 'steps' | 'violation'>[],
-  world: WorldName,
 ): RunProblem[] {
   if (scenario.isDefault && runs.some(({ steps }) => steps.some(({ hits }) => hits > 0))) return [];
   return flattenSteps(scenario.steps).flatMap((step) => {
@@ -68,7 +65,7 @@ export function stepGaps(
     if (byRun.length === 0) return [];
     if (!isFault(step)) return noEffectGap(step, byRun) ?? [];
     if (runs.flatMap(drawsOf).every(({ hits }) => hits === 0)) return noHitGap(step, byRun.flat());
-    return (world === 'machines' && shortfallGap(step, byRun.flat())) || [];
+    return [shortfallGap(step, byRun.flat()) ?? [], cutShortGap(step, byRun.flat(), scenario) ?? []].flat();
   });
 }
 
@@ -87,15 +84,49 @@ function noHitGap(fault: FaultStep, draws: readonly StepResult[]): RunProblem {
   const target =
     'target' in fault && `its count and the target ${JSON.stringify(fault.target)} selected nothing`;
   const reason = hasStarted
-    ? 'nothing that it affects happened while it lasted. Check its fields, or let it last longer'
-    : `${target || 'it did not start'} within spec.duration. Check its target and its time`;
+    ? (unmatchedField(fault) ??
+      'nothing that it affects happened while it lasted. Check its fields, or let it last longer')
+    : (draws.find(({ noEffect }) => noEffect)?.noEffect ??
+      `${target || 'it did not start'} within spec.duration. Check its target and its time`);
   return stepGap('no-hit', fault, `never hit anything: ${reason}`);
 }
 
+/** Why a fault that has started hit nothing, if one of its fields narrows what it affects. */
+export function unmatchedField(fault: Step): string | undefined {
+  if (fault.type === 'pull-failure') {
+    const image = fault.image ? `no image that matches "${fault.image}"` : 'no image';
+    return `its nodes pulled ${image}. Check its image, and add a step that starts a pod with a new image meanwhile`;
+  }
+  if ('container' in fault && fault.container) {
+    const verb = fault.type === 'probe-failure' ? 'probed' : 'ran';
+    return `its targets ${verb} no container named "${fault.container}". Set container to a name from the pod's spec`;
+  }
+  if ('subject' in fault && fault.subject)
+    return `it met no message on "${fault.subject}". Check its subject, or let it last longer`;
+  return undefined;
+}
+
+/** One draw that has found all its targets is enough. */
 function shortfallGap(fault: FaultStep, draws: readonly StepResult[]): RunProblem | undefined {
   if (!('target' in fault) || typeof fault.count !== 'number') return undefined;
-  const { count } = fault;
-  const short = draws.find(({ hits, spans }) => hits > 0 && spans.length < count);
-  const text = `found only ${short?.spans.length} of its ${count} targets. Lower its count, or check its target`;
-  return short && stepGap('few-targets', fault, text);
+  const found = draws.reduce((most, { spans }) => Math.max(most, spans.length), 0);
+  const text = `found only ${found} of its ${fault.count} targets. Lower its count, or check its target`;
+  return found > 0 && found < fault.count ? stepGap('few-targets', fault, text) : undefined;
+}
+
+/** One target on which the fault has lasted for its whole duration is enough. */
+function cutShortGap(
+  fault: FaultStep,
+  draws: readonly StepResult[],
+  { durationMs }: Scenario,
+): RunProblem | undefined {
+  const wantedMs = durationOf(fault);
+  const firstMs = draws
+    .flatMap(({ spans }) => spans)
+    .reduce((ms, span) => Math.min(ms, span.startMs), Infinity);
+  const endMs = firstMs + wantedMs;
+  if (wantedMs === 0 || !Number.isFinite(endMs) || endMs <= durationMs + LATE_END_MS) return undefined;
+  const lasted = `lasted only ${formatMs(Math.max(0, durationMs - firstMs))} of its ${formatMs(wantedMs)}`;
+  const advice = `Raise spec.duration to at least ${formatMs(endMs)}, or shorten the fault`;
+  return stepGap('incomplete', fault, `${lasted}, because the fault phase ended. ${advice}`);
 }

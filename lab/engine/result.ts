@@ -26,7 +26,7 @@ export interface StepResult {
   readonly hits: number;
   /** `hits` by affected target, such as `{ n2: 1 }` or `{ 'beat messages': 31 }`. */
   readonly hitCounts: Readonly<Record<string, number>>;
-  /** Why a step that is no fault had no effect, such as an event that its actor did not handle. */
+  /** Why a step had no effect, if it knows, such as an event that its actor did not handle. */
   readonly noEffect?: string;
 }
 

@@ -160,6 +160,15 @@ function withAccepted(check: Check, { accept = [] }: Scenario, accepted: Map<str
   return { ...check, problems: (state) => check.problems(state).filter(counts) };
 }
 
+/** Moves the first problem of a check that is no verdict to `gaps`. */
+function withGaps(check: Check, gaps: Map<Check, RunProblem>): Check {
+  const counts = ({ isGap, message }: Problem): boolean => {
+    if (isGap && !gaps.has(check)) gaps.set(check, { type: 'no-verdict', message });
+    return !isGap;
+  };
+  return { ...check, problems: (state) => check.problems(state).filter(counts) };
+}
+
 function checksJobs({ invariants }: Scenario): boolean {
   return invariants.some(({ type }) => type === 'jobs-succeed');
 }
@@ -249,7 +258,8 @@ async function runFaults(
   const stopClients = world.startClients?.();
   const accepted = new Map<string, RunProblem>();
   const builtIn = builtInChecks(scenario, world, jobs).map((one) => withAccepted(one, scenario, accepted));
-  const checks = [...builtIn, ...lookups.checks];
+  const unjudged = new Map<Check, RunProblem>();
+  const checks = [...builtIn, ...lookups.checks.map((one) => withGaps(one, unjudged))];
   const monitor = new Monitor({ world, checks, state, onViolation, onError });
   const random = seededRandom(seed).fork('scenario');
   const plan = planSchedule(scenario, random);
@@ -290,5 +300,5 @@ async function runFaults(
   const outcome = { endMs, steps, timeline, findings, warnings, ...(services && { services }) };
   if (violation) return { ...outcome, gaps: [], violation };
   const gaps = [...scheduler.gaps, ...coverageGaps(world, options, outcome), ...lookups.gaps()];
-  return { ...outcome, gaps };
+  return { ...outcome, gaps: [...gaps, ...unjudged.values()] };
 }

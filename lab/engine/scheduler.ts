@@ -185,6 +185,8 @@ export class Scheduler {
     while (!signal.aborted) {
       const candidates = candidateTargets(fault, world, progress.random);
       const count = countOf(fault, candidates.length);
+      if (count === 0 && candidates.length > 0)
+        progress.noEffect = `${fault.count} of its ${candidates.length} targets rounds down to 0. Raise its count`;
       const chosen = candidates.filter(({ name }) => !names.has(name)).slice(0, count - names.size);
       for (const { name } of chosen) names.add(name);
       const sides = sidesOf(fault, chosen, world, progress.random);
@@ -248,7 +250,7 @@ export class Scheduler {
       random,
       hit,
       warn: (message) => void this.warnings.add(`${fault.type} (${fault.id}) ${message}`),
-      gap: (message) => this.#addGap(fault, message),
+      gap: (message, type) => this.#addGap(fault, message, type),
     });
     progress.injections.push(injected);
     this.#noteInjection(injected, progress);
@@ -276,8 +278,8 @@ export class Scheduler {
     return Math.round(this.#options.elapsedMs());
   }
 
-  #addGap(step: Step, text: string): void {
-    const gap = stepGap('incomplete', step, text);
+  #addGap(step: Step, text: string, type = 'incomplete'): void {
+    const gap = stepGap(type, step, text);
     if (!this.gaps.some(({ message }) => message === gap.message)) this.gaps.push(gap);
   }
 

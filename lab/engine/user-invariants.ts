@@ -3,7 +3,8 @@ import { stripVTControlCharacters } from 'node:util';
 import { hasCode } from '../../schemas/errors.ts';
 import { checkArgument, fields, must, ofType, refuse, text } from '../../schemas/options.ts';
 import { parseDuration } from '../../schemas/time.ts';
-import type { Check } from './check.ts';
+import type { Check, Problem } from './check.ts';
+import { ignoredResult, ignoredResultText } from './rule-result.ts';
 import type { ClusterState } from './state.ts';
 
 /**
@@ -65,24 +66,32 @@ export function isInvariant(value: unknown): value is Invariant {
 function invariantOf(mode: Check['mode'], name: string, condition: Condition, limitMs: number): Invariant {
   checkArgument(text, name, `${mode}: name`);
   checkArgument(ofType('function'), condition, `${mode}: condition`);
-  const problems: Check['problems'] = (state) => {
-    const message = failureOf(name, condition, state)?.slice(0, MAX_MESSAGE_LENGTH);
-    return message === undefined ? [] : [{ subject: '', message, related: [] }];
-  };
+  const problems: Check['problems'] = (state) => problemsOf(name, condition, state);
   return { id: name, name, mode, limitMs, isPolled: true, problems };
 }
 
-function failureOf(name: string, condition: Condition, state: ClusterState): string | undefined {
+const problemOf = (message: string): Problem => ({
+  subject: '',
+  message: message.slice(0, MAX_MESSAGE_LENGTH),
+  related: [],
+});
+
+function problemsOf(name: string, condition: Condition, state: ClusterState): Problem[] {
   let result: unknown;
   try {
     result = condition(state);
   } catch (error) {
     // An unknown kind or a malformed selector is a mistake in the invariant.
     if (hasCode(error, 'UNSUPPORTED', 'BAD_REQUEST')) refuse(`invariant "${name}"`, error.message);
-    return stripVTControlCharacters(String((error as Error)?.message ?? error)).replace(/\s+/g, ' ');
+    return [
+      problemOf(stripVTControlCharacters(String((error as Error)?.message ?? error)).replace(/\s+/g, ' ')),
+    ];
   }
-  if (result === true || result === undefined) return undefined;
-  if (result === false || typeof result === 'string') return result || 'the condition is false';
-  Promise.resolve(result).catch(() => {});
-  return refuse(`invariant "${name}"`, 'must synchronously return a boolean, a message or nothing');
+  if (result === false || typeof result === 'string') return [problemOf(result || 'the condition is false')];
+  if (typeof Object(result).then === 'function') {
+    Promise.resolve(result).catch(() => {});
+    refuse(`invariant "${name}"`, 'must synchronously return a boolean, a message or nothing');
+  }
+  const ignored = ignoredResult(result);
+  return ignored ? [{ ...problemOf(ignoredResultText(`invariant "${name}"`, ignored)), isGap: true }] : [];
 }

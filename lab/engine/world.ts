@@ -46,8 +46,8 @@ export interface Injection {
   hit(what: string, count?: number): void;
   /** Adds a warning that starts with the step's type and path. It can also be called while healing. */
   warn(message: string): void;
-  /** Like `warn`, for a fault that tests less than was asked for. The run then has the gap `incomplete:STEP`. */
-  gap(message: string): void;
+  /** Like `warn`, for a fault that tests less than was asked for. The gap is `TYPE:STEP`, by default `incomplete`. */
+  gap(message: string, type?: 'idle-node'): void;
 }
 
 export type { Heal };

@@ -6,6 +6,7 @@ import type { ActorRecord, StuckCause } from '../../actors/runtime/index.ts';
 import type { Timer } from '../../messaging/ports.ts';
 import { serialQueue } from '../../messaging/serial-queue.ts';
 import { awaitedBy, haltOf } from '../engine/actor-problems.ts';
+import { ignoredResult, ignoredResultText, isEmptyResult } from '../engine/rule-result.ts';
 import { openStreams } from '../sim/kind-steps.ts';
 import { actionSimulator } from './actions.ts';
 import { Actors, type TrackedActor } from './actors.ts';
@@ -13,7 +14,7 @@ import { BareEvents } from './bare-events.ts';
 import { deadEndOf } from './chart.ts';
 import { Clients } from './clients.ts';
 import { identityOf } from './findings.ts';
-import { ignoredResult, noting, thrownBy } from './invariants.ts';
+import { noting, thrownBy } from './invariants.ts';
 import type { Knowledge } from './knowledge.ts';
 import { type AppSource, checkApp, type ExploredApp, type ExploredState } from './options.ts';
 import { Replicas } from './replicas.ts';
@@ -470,7 +471,7 @@ export class Run implements RunScope {
     if (this.isOver) return;
     try {
       const verdict = this.app[check]?.(this.#inspected);
-      const ignored = ignoredResult(verdict);
+      const ignored = !isEmptyResult(verdict) && ignoredResult(verdict);
       if (isPromise(verdict)) {
         verdict.catch(() => {});
         this.fail({ check: 'untested', message: `${check} returned a promise, but must be synchronous` });
@@ -479,7 +480,7 @@ export class Run implements RunScope {
           check: 'untested',
           subject: check,
           code: this.app[check],
-          message: `${check} returned ${ignored}, which cannot fail it: return a boolean, a text or nothing`,
+          message: ignoredResultText(check, ignored),
         });
       else if (verdict === false || typeof verdict === 'string')
         this.fail({

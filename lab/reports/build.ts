@@ -18,7 +18,7 @@ import { judge, judgementOf, type VerdictOptions } from './verdict.ts';
 
 const MAX_RUN_WARNINGS = 20;
 /** These gaps leave a seed without a result. Any other is closed by a seed that does not have it. */
-const GAPS_OF_ONE_SEED = ['incomplete', 'unfinished'];
+const GAPS_OF_ONE_SEED = ['no-verdict', 'incomplete', 'unfinished'];
 
 /** The fields of a run that a report needs. */
 export type RunSummary = SeedReport & Pick<RunResult, 'steps' | 'findings' | 'gaps' | 'warnings'>;
@@ -80,7 +80,7 @@ export function scenarioOutcome(parts: Parts, options: VerdictOptions): Outcome<
       elapsedMs,
       cases: runs.map(({ seed }) => caseOf(seed)),
       findings: [...violations, ...divergences, ...merged(runs, 'findings', caseOf)],
-      gaps: [...gaps, ...stepGaps(scenario, runs, world).filter(isNew)],
+      gaps: [...gaps, ...stepGaps(scenario, runs).filter(isNew)],
       warnings: [
         ...parts.warnings,
         ...[...new Set(runs.flatMap(({ warnings }) => warnings))].slice(0, MAX_RUN_WARNINGS),

@@ -352,7 +352,8 @@ test('a power cut of a node without pods, too few targets and a step without eff
   await other.run({ type: 'apply', objects: [SECRET] });
   for (const target of ['n1', pod('db')]) await other.run({ type: 'node-kill', target, duration: '1ms' });
   await other.check('the test ends', () => true);
-  const { report } = await other.stop().catch((error) => error);
+  const { report, message } = await other.stop().catch((error) => error);
+  expect(message).toContain('"idle-node:steps[2]"');
   expect(report.gaps).toEqual([
     expect.stringContaining('node-kill (steps[2]) hit only n1, which ran no pod'),
     expect.stringContaining('found only 1 of its 2 targets'),

@@ -100,7 +100,7 @@ test.each<[string, Setup, number, RegExp]>([
     'a wrong port of the Service',
     { objects: [FORGETFUL, serviceOf('db', 7001)], spec: { setupTimeout: '20s' } },
     1,
-    /did not settle/,
+    /did not settle.*targetPort 7001/,
   ],
   [
     'a forgotten workload',

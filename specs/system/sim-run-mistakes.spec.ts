@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { always, assertPassed, type SimulateOptions, simulate, TestError } from 'troupe/lab';
+import { always, assertPassed, eventually, type SimulateOptions, simulate, TestError } from 'troupe/lab';
 import { app, object, PROBED, service, template, workload } from '../sim/support/apps.ts';
 
 interface Setup {
@@ -66,10 +66,14 @@ const MISTAKES: [string, Setup, number, string][] = [
   ['a wrong selector', fault({ target: { kind: 'Pod', selector: 'app=wbe' } }), UNTESTED, '"app=wbe"} selected nothing'],
   ['a wrong name', fault({ target: { kind: 'Deployment', name: 'wbe' } }), UNTESTED, 'Check its target'],
   ['a wrong namespace', fault({ target: { kind: 'Pod', namespace: 'shop' } }), UNTESTED, 'Check its target'],
-  ['a count that rounds to 0', fault({ count: '50%' }), UNTESTED, 'its count'],
+  ['a count that rounds to 0', fault({ count: '50%' }), UNTESTED, 'targets rounds down to 0'],
+  ['a count above the targets', only({ type: 'pod-kill', count: 5 }), UNTESTED, 'found only 1 of its 5 targets'],
+  ['a run that cuts the fault short', { spec: { duration: '30s' } }, UNTESTED, 'Raise spec.duration to at least'],
+  ['too long a limit', { spec: { invariants: [{ type: 'service-available', maxGap: '60m' }] } }, UNTESTED, 'its maxGap'],
+  ['a wrong image to pull', only({ type: 'pull-failure', image: 'wbe' }), UNTESTED, 'no image that matches "wbe"'],
   ['a node without pods', { ...fault({ target: 'n2' }), manifests: app('web', 1, {}, { nodeName: 'n1' }) }, UNTESTED, 'where no pod ran'],
-  ['a wrong container', only({ type: 'container-kill', container: 'mian' }), UNTESTED, 'never hit anything'],
-  ['a wrong subject', only({ type: 'message-loss', subject: 'nodes.>' }), UNTESTED, 'never hit anything'],
+  ['a wrong container', only({ type: 'container-kill', container: 'mian' }), UNTESTED, 'no container named "mian"'],
+  ['a wrong subject', only({ type: 'message-loss', subject: 'nodes.>' }), UNTESTED, 'no message on "nodes.>"'],
   ['a fault of probes without probes', only({ type: 'probe-failure' }), UNTESTED, 'never hit anything'],
   ['a step without effect', only({ type: 'rollout', object: 'deployment/web', image: 'web' }), UNTESTED, 'had no effect'],
   ['no fault', { spec: { faults: [] } }, UNTESTED, 'Add one to spec.faults'],
@@ -145,6 +149,29 @@ test('a scenario among the manifests, or a missing await, does not pass', async 
   await expect(pending).rejects.toThrow(TestError);
   const invariants = [always('serves', (async () => true) as never)];
   await expect(simulate({ ...optionsOf(TWIN), invariants })).rejects.toThrow('must synchronously return');
+});
+
+test.each([
+  ['a count', always('serves', (cluster) => cluster.readyPods().length), 'returned a number'],
+  ['a count of 0', eventually('serves', () => 0), 'returned a number'],
+  ['its offenders', always('serves', () => ['web']), 'returned an array'],
+  ['a limit that is longer than the run', always('serves', () => true, { maxGap: '1h' }), 'its maxGap'],
+])('an invariant with %s is untested', async (_, invariant, text) => {
+  const setup = { ...TWIN, ...only({ type: 'pod-kill' }) };
+  const error = await simulate({ ...optionsOf(setup), invariants: [invariant] }).catch((thrown) => thrown);
+  expect([error.message, error.report?.verdict]).toEqual([expect.stringContaining(text), 'untested']);
+});
+
+test('a path in place of manifests is refused', async () => {
+  await expect(simulate({ manifests: 'deploy/app.yaml' })).rejects.toThrow(
+    'read the file, and pass its text',
+  );
+});
+
+test('a fault may end with the phase, and a limit may reach into the recovery', async () => {
+  const faults = [{ ...KILL, duration: '9s' }];
+  const invariants = [{ type: 'service-available', maxGap: '2m' }];
+  assertPassed(await simulate(optionsOf({ spec: { duration: '10s', faults, invariants } })));
 });
 
 test('the correct twin passes three seeds of three, also with the default mix', async () => {

@@ -178,7 +178,7 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
     if (!idleWarning) return heal;
     return () => {
       // A pod may have come to the node during the fault.
-      if (idleNodeWarning(fault, injection, this.objects)) gap(idleWarning);
+      if (idleNodeWarning(fault, injection, this.objects)) gap(idleWarning, 'idle-node');
       return heal();
     };
   }

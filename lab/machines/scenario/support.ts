@@ -1,8 +1,7 @@
 // Rejects the parts of a scenario that the lab's machines cannot run, before anything starts.
 import { TroupeError } from '../../../schemas/errors.ts';
 import { causesText, Findings } from '../../../schemas/findings.ts';
-import { type FaultType, flattenSteps, type Scenario } from '../../scenarios/scenario.ts';
-import { FAULT_FIELDS } from '../../scenarios/step-schema.ts';
+import { type FaultType, flattenSteps, type Scenario, type Step } from '../../scenarios/scenario.ts';
 import { MAX_LAB_NODES } from '../plan.ts';
 import { MAX_DELAY_MS } from '../traffic/rules.ts';
 
@@ -32,6 +31,23 @@ export const MACHINE_FAULTS: readonly FaultType[] = [
   'clock-skew',
 ];
 
+export const MACHINE_STEPS: readonly Step['type'][] = [
+  ...MACHINE_FAULTS,
+  'apply',
+  'release',
+  'delete',
+  'scale',
+  'rollout',
+  'send',
+  'exec',
+  'wait',
+  'settle',
+  'node-upgrade',
+  'serial',
+  'parallel',
+  'random',
+];
+
 /** Errors: `INVALID`, with the path of each unsupported field. */
 export function checkMachineSupport({ steps, cluster, clients, streams, invariants }: Scenario): void {
   const findings = new Findings();
@@ -39,8 +55,7 @@ export function checkMachineSupport({ steps, cluster, clients, streams, invarian
     findings.forbidden(path, `only troupe sim run supports ${what}`);
   for (const step of flattenSteps(steps)) {
     const { id, type } = step;
-    if (type in FAULT_FIELDS && !MACHINE_FAULTS.includes(type as FaultType)) refuse(`${id}.type`, type);
-    else if (type === 'publish' || type === 'deploy') refuse(`${id}.type`, type);
+    if (!MACHINE_STEPS.includes(type)) refuse(`${id}.type`, type);
     else if ('subject' in step) refuse(`${id}.subject`, 'faults by subject');
     else if (step.type === 'message-delay' && step.percent < 100)
       refuse(`${id}.percent`, 'delaying only some messages');

@@ -8,6 +8,7 @@ import { poll } from '../../../messaging/retry.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { formatMs } from '../../engine/explanation.ts';
 import type { CheckOutcome, CheckResult, Span, Violation } from '../../engine/result.ts';
+import { ignoredResult } from '../../engine/rule-result.ts';
 import { type CheckerContext, endsWithin, errorText, RETRY_MS, refusalIn } from './attempts.ts';
 import { addToLane, type LaneSpan } from './lane-spans.ts';
 import { assertionIn, isNoAnswer } from './no-answer.ts';
@@ -32,6 +33,8 @@ export class NamedCheck {
   readonly name: string;
   /** When the last run that answered started. */
   answeredAtMs: number | undefined;
+  /** Describes the first result that was no verdict. */
+  ignored: string | undefined;
   readonly #rule: () => unknown;
   readonly #context: CheckerContext;
   readonly #startMs: number;
@@ -142,6 +145,7 @@ export class NamedCheck {
     const ended = (async () => this.#rule())().then((value) => {
       if (types.isNativeError(value)) return noteError(value);
       const wrong = wrongResult(value);
+      if (!wrong && !signal.aborted) this.ignored ??= ignoredResult(value);
       note(wrong ? 'broken' : 'held', { message: `the check returned ${wrong}` });
     }, noteError);
     if (await endsWithin(this.#context, ended, timeoutMs)) return true;
@@ -192,6 +196,5 @@ export class NamedCheck {
 
 /** Describes a result that breaks the rule. */
 function wrongResult(value: unknown): string | undefined {
-  if (typeof value === 'function') return 'a function, which it has not called';
   return value === false || (typeof value === 'string' && value !== '') ? `${value}` : refusalIn(value);
 }

@@ -181,11 +181,11 @@ export class RunningLab implements StartedLab {
     return this.stop();
   }
 
-  /** The report then has the Events and logs that explain the failure. */
-  async stopAfterFailedSetup(message: string): Promise<void> {
-    this.#violations.push(violationAt(0, 'setup', 'converges', message));
+  /** Rejects with a `TestError`. The report has the Events and logs that explain the failure. */
+  async stopAfterFailedSetup(cause: Error): Promise<void> {
+    this.#violations.push(violationAt(0, 'setup', 'converges', cause.message));
     this.#endGuard();
-    await this.#end();
+    passedResult(await this.#end(), cause);
   }
 
   #judged(): Promise<void> {

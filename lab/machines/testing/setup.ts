@@ -69,9 +69,8 @@ export async function setUpLab(options: LabOptions, exposed?: ExposedMembers): P
     signal.throwIfAborted();
     world.exits.reset();
     const lab = new RunningLab({ plan, leases, world, evidence, jobs, scenario, options, warnings, remove });
-    if (!failure) return lab;
-    await lab.stopAfterFailedSetup(failure.message);
-    throw failure;
+    if (failure) await lab.stopAfterFailedSetup(failure);
+    return lab;
   } catch (error) {
     await remove();
     signal.throwIfAborted();

@@ -11,7 +11,8 @@ const THROUGH_DOCKER =
  * Starts a temporary lab of real machines, and resolves when the manifests have settled. The lab is removed by `stop`,
  * which rejects unless the test has passed, or when this process ends. It needs Linux and root.
  *
- * Errors: `BAD_REQUEST` for an option or an archive, those of the API for a manifest, `SETUP`, `TIMEOUT`.
+ * Errors: `BAD_REQUEST` for an option or an archive, those of the API for a manifest, `SETUP`, `TIMEOUT`, and a
+ * `TestError` if the manifests do not settle.
  *
  * @example
  * await using lab = await startLab({ images: ['db.tar'], manifests: 'app/' });

@@ -2,6 +2,7 @@
 import { formatMs } from '../../engine/explanation.ts';
 import { durationOf, isFault } from '../../engine/plan.ts';
 import type { RunProblem, Span, StepResult } from '../../engine/result.ts';
+import { ignoredResultText } from '../../engine/rule-result.ts';
 import { isDisturbance, lastExecMs, uncheckedSteps } from '../../engine/unchecked.ts';
 import { shortList } from '../../reports/report.ts';
 import { flattenSteps } from '../../scenarios/scenario.ts';
@@ -94,6 +95,7 @@ function checkGaps(check: NamedCheck, lasting: readonly StepResult[]): RunProble
     return spans.length > 0 && check.hasMissed({ startMs, endMs });
   });
   const gaps: RunProblem[] = [];
+  if (check.ignored) gaps.push(gap('no-verdict', ignoredResultText(`${name}: the check`, check.ignored)));
   if (missed.length > 0) {
     const advice = 'Ask a part that can answer, or let the fault last longer';
     const message = `${name}: the check got no answer during ${titlesOf(missed)}. ${advice}`;

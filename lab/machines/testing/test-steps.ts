@@ -11,7 +11,7 @@ import { convergenceProblem } from '../../engine/convergence.ts';
 import { checkReferences, invalidField } from '../../engine/input-errors.ts';
 import type { JobWatch } from '../../engine/jobs.ts';
 import { stepForKubernetes } from '../../engine/kubernetes-profile.ts';
-import { stepGap } from '../../engine/no-effect.ts';
+import { stepGap, unmatchedField } from '../../engine/no-effect.ts';
 import { labelOf, type ObjectIndex } from '../../engine/objects.ts';
 import { durationOf, isFault, planSchedule } from '../../engine/plan.ts';
 import type { RunProblem, StepResult, Violation } from '../../engine/result.ts';
@@ -23,7 +23,7 @@ import { shortList } from '../../reports/report.ts';
 import { checkScenario } from '../../scenarios/rules.ts';
 import { appliedObjects, flattenSteps, type Scenario, type Step } from '../../scenarios/scenario.ts';
 import { stepReader } from '../../scenarios/step-schema.ts';
-import { checkMachineSupport, MACHINE_FAULTS } from '../scenario/support.ts';
+import { checkMachineSupport, MACHINE_FAULTS, MACHINE_STEPS } from '../scenario/support.ts';
 import { firstHit } from './first-hit.ts';
 import type { InjectedFault } from './types.ts';
 
@@ -119,7 +119,7 @@ export class TestSteps {
   }
 
   async run(spec: unknown): Promise<void> {
-    const step = await this.#admit(spec, requireEnd);
+    const step = await this.#admit(spec, requireEnd, MACHINE_STEPS);
     this.#options.jobs.follow(appliedObjects([step]));
     await this.#start(step).ended;
     this.#options.signal.throwIfAborted();
@@ -130,7 +130,7 @@ export class TestSteps {
   }
 
   /** A step that is refused has not been tested, even if the test goes on. */
-  async #admit(spec: unknown, check: (step: Step) => void, suggested?: readonly string[]): Promise<Step> {
+  async #admit(spec: unknown, check: (step: Step) => void, suggested: readonly string[]): Promise<Step> {
     try {
       const step = await this.#parse(spec, suggested);
       check(step);
@@ -142,16 +142,17 @@ export class TestSteps {
     }
   }
 
-  /** The error for an unknown type lists `suggested`, if it is given. */
-  async #parse(spec: unknown, suggested?: readonly string[]): Promise<Step> {
+  /** The error for an unknown type lists `suggested`. */
+  async #parse(spec: unknown, suggested: readonly string[]): Promise<Step> {
     const { world, signal } = this.#options;
     signal.throwIfAborted();
     let findings = new Findings();
     const path = `steps[${this.#count++}]`;
     const step = readStep(spec, path, findings);
-    if (suggested && findings.causes.some(({ field }) => field === `${path}.type`)) {
+    const unknown = givenTypes(spec, path).find(([at]) => findings.causes.some(({ field }) => field === at));
+    if (unknown) {
       findings = new Findings();
-      findings.unsupported(`${path}.type`, Object(spec).type ?? '', suggested);
+      findings.unsupported(...unknown, suggested);
     }
     const scenario = { ...this.#options.scenario, steps: [step] };
     if (findings.clean) refuseUndefinedSides(spec as GivenStep, step.id, findings);
@@ -243,6 +244,16 @@ function countsPackets(step: Step): boolean {
 
 type GivenStep = Record<string, unknown> & { readonly steps?: readonly GivenStep[] };
 
+/** The path and the value of `type` in a step and its members. */
+function givenTypes(spec: unknown, path: string): [string, string][] {
+  const { type = '', steps } = Object(spec);
+  const members: unknown[] = Array.isArray(steps) ? steps : [];
+  return [
+    [`${path}.type`, type],
+    ...members.flatMap((one, index) => givenTypes(one, `${path}.steps[${index}]`)),
+  ];
+}
+
 /** If a test's search for a leader finds none, the default would let the seed pick any other target. */
 function refuseUndefinedSides(spec: GivenStep, path: string, findings: Findings): void {
   for (const side of ['target', 'peers'].filter((key) => key in spec)) {
@@ -270,7 +281,8 @@ function missOf(root: Step, scheduler: Scheduler, objects: ObjectIndex): RunProb
   return stepGap('no-hit', step, `hit nothing: ${remark ?? reasonOfMiss(step, missed, objects)}`);
 }
 
-function reasonOfMiss(step: Step, { spans }: StepResult, objects: ObjectIndex): string {
+function reasonOfMiss(step: Step, { spans, noEffect }: StepResult, objects: ObjectIndex): string {
+  if (noEffect) return noEffect;
   if (!('target' in step)) return 'it found no machine';
   if (spans.length === 0) {
     const existing = objects.list(step.target.kind).map(labelOf);
@@ -281,5 +293,7 @@ function reasonOfMiss(step: Step, { spans }: StepResult, objects: ObjectIndex): 
     'port' in step && step.port ? ` on port ${step.port}, which must be the pod's and not a Service's` : '';
   if (step.type === 'connection-reset') return `it found no open connection${onPort}`;
   if (step.type === 'connection-refusal') return `it met no new connection${onPort}`;
-  return countsPackets(step) ? `it affected no packet${onPort}` : 'its target is not running';
+  return countsPackets(step)
+    ? `it affected no packet${onPort}`
+    : (unmatchedField(step) ?? 'its target is not running');
 }

@@ -76,7 +76,8 @@ export interface StartedLab extends Lab {
   /**
    * Runs `rule` until it answers. A timeout, a network error or a `NoAnswerError` means that the system cannot answer
    * yet. Any other error breaks the rule, and so does the result `false`, a message or a `Response` that is not `ok`.
-   * Errors: an `AssertionError`, `TIMEOUT`, `BAD_REQUEST`.
+   * A result such as a count or a list of offenders leaves the test untested. Errors: an `AssertionError`, `TIMEOUT`,
+   * `BAD_REQUEST`.
    *
    * @example
    * await lab.check('no money is lost', async () => assert.equal(await bank.total(), 1000));

@@ -73,11 +73,14 @@ test.each([
   });
 });
 
-test.each(['sim run', 'lab run'])('troupe %s leaves no earlier report after invalid input', async (verb) => {
-  const report = mkdtempSync(join(tmpdir(), 'troupe-report-'));
-  writeFileSync(join(report, 'junit.xml'), '');
-  const { code } = await rig.run(`${verb} -f app.yaml --scenario typo.yaml --report ${report}`, { files });
-  const left = readdirSync(report);
-  rmSync(report, { recursive: true });
-  expect({ code, left }).toEqual({ code: 2, left: [] });
-});
+test.each(['sim run --scenario typo.yaml', 'lab run --scenario typo.yaml', 'lab run'])(
+  'troupe %s leaves no earlier report after invalid input',
+  async (verb) => {
+    const report = mkdtempSync(join(tmpdir(), 'troupe-report-'));
+    writeFileSync(join(report, 'junit.xml'), '');
+    const { code } = await rig.run(`${verb} -f app.yaml --report ${report}`, { files });
+    const left = readdirSync(report);
+    rmSync(report, { recursive: true });
+    expect({ code, left }).toEqual({ code: 2, left: [] });
+  },
+);

@@ -129,7 +129,22 @@ const MISTAKES: [mistake: string, test: Test, verdict: string, message: string][
   ],
   ['a thrown Response', checking(async () => Promise.reject(await notFound())), 'failed', 'status 404'],
   ['a wrong field', checking(async ({ total }) => Object(await total()).a.b), 'failed', "reading 'b'"],
-  ['a rule that is not called', checking(() => holds), 'failed', 'which it has not called'],
+  ['a rule that is not called', checking(() => holds), 'untested', 'returned a function'],
+  [
+    'a rule that returns its offenders',
+    checking(() => [1]),
+    'untested',
+    'total: the check returned an array',
+  ],
+  ['a rule that returns a count', checking(({ total }) => total()), 'untested', 'returned a number'],
+  ['a rule that returns a count of 0', checking(() => 0), 'untested', 'returned a number'],
+  ['a repeated rule that returns a row', repeating(() => ({ n: 1 })), 'untested', 'returned an object'],
+  [
+    'a count that rounds to 0',
+    writing(undefined, { ...PAUSE, count: '25%' }),
+    'untested',
+    'rounds down to 0',
+  ],
   ['an error that is returned', checking(() => new Error('wrong')), 'failed', 'total: wrong'],
   ['a rule that always waits', checking(() => Promise.reject(new NoAnswerError('503'))), 'failed', '503'],
   ['a repeated check that gets no answer', repeating(refused), 'failed', 'did not answer within'],
@@ -255,6 +270,25 @@ test.each(MISTAKES)(
   },
 );
 
+test.each([{ type: 'pause' }, { type: 'serial', steps: [{ type: 'pause' }] }])(
+  'the unknown type in %j lists only the steps of the lab',
+  async (step) => {
+    const { error } = await run(writing(undefined, step), true);
+    expect(error!.message).toMatch(/"pause".*"pod-pause".*"settle"/);
+    expect(error!.message).not.toMatch(/pull-failure|publish/);
+  },
+);
+
+test('a failed setup rejects as its report says', async () => {
+  const { lab, clock } = machinelessLab({ report });
+  const cause = new Error('the lab has no image "bussybox"');
+  const stopped = lab.stopAfterFailedSetup(cause).catch((one) => one);
+  await clock.advance(100);
+  expect(await stopped).toMatchObject({ name: 'TestError', cause, report: { verdict: 'failed' } });
+  expect((await stopped).message).toContain(cause.message);
+  expect(read('junit.xml')).toContain('<failure');
+});
+
 test('a name accepts a wrong answer, and not a check that could not be made', async () => {
   const accept = ['writes:writes', 'check:total', 'no-answer:total'];
   for (const test of [writing(() => ({ read: refused })), checking(refused), repeating(refused)])
@@ -285,6 +319,19 @@ describe('the exit code of a process', () => {
     await system.clock.until(system.lab.stop().catch(() => {}));
     return code;
   }
+
+  test('is that of SIGTERM, after a message, if a test runner ends it without stop()', async () => {
+    const others = real.rawListeners('SIGTERM');
+    const { lab, clock } = startSystem(false);
+    const [guard] = real.rawListeners('SIGTERM').filter((one) => !others.includes(one));
+    const write = jest.spyOn(fs, 'writeSync').mockReturnValue(0);
+    const kill = jest.spyOn(real, 'kill').mockReturnValue(true);
+    jest.spyOn(real, 'listenerCount').mockReturnValue(0);
+    guard!();
+    expect(write).toHaveBeenCalledWith(2, expect.stringMatching(/^UNTESTED: .*await lab.stop/));
+    expect(kill).toHaveBeenCalledWith(real.pid, 'SIGTERM');
+    await clock.until(lab.stop().catch(() => {}));
+  });
 
   test('is 3 without stop(), and 0 with it', async () => {
     expect(await exitCodeAfter(writing())).toBe(3);
