@@ -53,18 +53,23 @@ export async function prepareDelivery(
   });
 }
 
-/** Prints `text` unless `--output` names a shared format. Resolves to the exit code. */
+/**
+ * Prints `text` unless `--output` names a shared format. Nothing waits after that, so a user's module in this process
+ * can be silenced for all of `waiting`. Resolves to the exit code.
+ */
 export async function deliver(
   session: Session,
   outcome: Outcome<Judgement>,
   { output = '', report: directory }: ReportFlags,
   text: string = paragraphsText(reportParagraphs(outcome.report)),
+  waiting = (work: () => Promise<void>): Promise<void> => work(),
 ): Promise<number> {
-  session.io.stdout.write((await FORMATS[output]?.(outcome)) ?? text);
-  if (directory !== undefined) {
-    await writeReport(directory, outcome);
-    session.warn(`Report: ${join(directory, REPORT_FILES.html)}`);
-  }
+  let printed = text;
+  await waiting(async () => {
+    printed = (await FORMATS[output]?.(outcome)) ?? text;
+    if (directory !== undefined) await writeReport(directory, outcome);
+  }).finally(() => session.io.stdout.write(printed));
+  if (directory !== undefined) session.warn(`Report: ${join(directory, REPORT_FILES.html)}`);
   return VERDICTS[outcome.report.verdict].exitCode;
 }
 

@@ -81,7 +81,7 @@ export async function runExplore(session: Session, path: string, flags: ExploreF
   await (machines || flags.output ? withoutOutput(search) : search()).catch((error) => {
     if (!(outcome && error instanceof ExploreError)) throw localError(error);
   });
-  return deliver(session, outcome, flags, `${outcome.result.summary}\n`);
+  return deliver(session, outcome, flags, `${outcome.result.summary}\n`, withoutOutput);
 }
 
 /** Discards what the user's program prints, which hundreds of runs would repeat. */
