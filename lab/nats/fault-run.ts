@@ -68,7 +68,8 @@ async function judge(
   const comparison = await baseline.compare(ending, run);
   const differences = [...ending.problems, ...comparison.differences];
   if (run.injector.hitStep === undefined) {
-    if (attempt < MAX_ATTEMPTS_TO_REACH && differences.length === 0)
+    // On an overloaded computer, the program's own timeouts can end a run before its fault.
+    if (attempt < MAX_ATTEMPTS_TO_REACH && (differences.length === 0 || run.overload.hasOccurred))
       return judge(fault, baseline, settings, scope, { attempt: attempt + 1, isRepeat });
     scope.addGap(unreachedText(id, differences), `no-hit:${id}`, id);
     return { ...result, outcome: 'not-reached' };

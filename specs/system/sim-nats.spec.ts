@@ -137,7 +137,9 @@ test.concurrent.each(['pull', 'push'])('judges a %s consumer of the C client', a
     name: name.toUpperCase(),
     subjects: [`${name}.*`],
   }));
-  expectPassed(await run({ command: [program, mode], streams, messages, runs: 100 }));
+  // Its push consumer has no queue group.
+  const skip = mode === 'push' ? (['outage', 'second-instance'] as const) : (['outage'] as const);
+  expectPassed(await run({ command: [program, mode], streams, messages, runs: 100, skip }));
   const report = await run({ command: [program, mode, 'no-id'], streams, messages, only: ['puback-lost'] });
   expect(report.runs.map(({ differences }) => differences[0]?.type)).toEqual(Array(3).fill('repeated-work'));
 });
