@@ -111,7 +111,9 @@ class AgentFaultRun {
     const gone = this.fixture.host
       .reportsOf(name)
       .some((report) => report.gone && report.at >= this.startedAt);
-    if (gone) this.recreated.push(name);
+    // A starting agent also reports the bound pods that it has never got, and their actors then send them.
+    const isStopped = this.desiredPods.some(({ pod, isWanted }) => pod.metadata.name === name && !isWanted);
+    if (gone && isStopped) this.recreated.push(name);
   }
 
   private setRuntimeDown(isDown: boolean): void {
@@ -128,6 +130,11 @@ class AgentFaultRun {
 
   /** Resends the desired state of every pod, as a Pod actor does until it is confirmed. */
   private sendDesiredState(): void {
+    const { host } = this.fixture;
+    // The store has a deleted pod until its agent has reported it as gone.
+    host.podList = this.desiredPods.flatMap(({ pod, isWanted }) =>
+      isWanted || !host.reportsOf(pod.metadata.name).some(({ gone }) => gone) ? [pod] : [],
+    );
     for (const desired of this.desiredPods) {
       this.fence += 1;
       desired.fence = this.fence;
