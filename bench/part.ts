@@ -3,11 +3,11 @@
 import { readFileSync } from 'node:fs';
 import { parse } from 'yaml';
 import { startHost } from '../actors/host.ts';
-import { startRealNode } from '../actors/node/agent/real/real.ts';
 import { KERNEL_LIMITS } from '../actors/resources/index.ts';
 import { startKindHosts } from '../actors/user-kinds/kind-hosts.ts';
 import { limitHeapGrowth } from '../daemon/heap.ts';
 import { workerThread } from '../daemon/worker/worker-thread.ts';
+import { startRealNode } from '../drivers/computer/real.ts';
 import { startSimulatedNode } from '../library/simulated-node.ts';
 import { withLocalCalls } from '../messaging/local-bus.ts';
 import { Counter } from './restate/counter-machine.ts';

@@ -1,11 +1,11 @@
 // A benchmark cluster with one real node. The registry, host, containerd and agent are separate processes.
 // Disposing of it removes everything.
 import { join } from 'node:path';
-import { realNodePaths } from '../actors/node/agent/real/real-paths.ts';
-import { removeRealNode } from '../actors/node/agent/real/real-removal.ts';
-import { connectCri } from '../actors/node/drivers/runtime/cri/cri.ts';
 import { type Client, clientOf } from '../client/index.ts';
 import { nodeResourceNames } from '../daemon/state/state-directory.ts';
+import { realNodePaths } from '../drivers/computer/real-paths.ts';
+import { removeRealNode } from '../drivers/computer/real-removal.ts';
+import { connectCri } from '../drivers/runtime/cri/cri.ts';
 import { pushImage } from '../lab/registry/image.ts';
 import { buildBusybox, buildPause } from '../lab/registry/images.ts';
 import { startRegistry } from '../lab/registry/registry.ts';

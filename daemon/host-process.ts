@@ -4,11 +4,11 @@
 import type { AuditLog } from '../actors/access/audit/log.ts';
 import { checkSameStore } from '../actors/cluster/same-store.ts';
 import { startHost } from '../actors/host.ts';
-import { inDocker } from '../actors/node/drivers/network/in-docker.ts';
 import type { LivenessLimits } from '../actors/node/liveness.ts';
 import type { HostOptions } from '../actors/resources/index.ts';
 import type { Retention } from '../actors/runtime/index.ts';
 import type { ServiceRanges } from '../actors/service/cluster-ranges.ts';
+import { inDocker } from '../drivers/network/in-docker.ts';
 import { jetStreamOf } from '../messaging/jetstream.ts';
 import { withLocalCalls } from '../messaging/local-bus.ts';
 import { diskGauge } from '../messaging/nats-server/disk-space.ts';

@@ -1,9 +1,9 @@
 // Rolls back a failed or interrupted `troupe up`. It undoes only the changes of that start, and keeps earlier state.
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { realNodePaths } from '../actors/node/agent/real/real-paths.ts';
-import { containerdPaths } from '../actors/node/drivers/runtime/containerd/containerd-config.ts';
-import { shimsOf } from '../actors/node/drivers/runtime/processes.ts';
+import { realNodePaths } from '../drivers/computer/real-paths.ts';
+import { containerdPaths } from '../drivers/runtime/containerd/containerd-config.ts';
+import { shimsOf } from '../drivers/runtime/processes.ts';
 import { loadContext, saveContext } from './context.ts';
 import {
   type ClusterPlan,

@@ -3,21 +3,21 @@
 import { rm } from 'node:fs/promises';
 import { relative } from 'node:path';
 import { REMOVAL_GRACE_SECONDS, type TerminatingPod } from '../actors/node/agent/pod/node-shutdown.ts';
-import { realNodePaths } from '../actors/node/agent/real/real-paths.ts';
+import { realNodePaths } from '../drivers/computer/real-paths.ts';
 import {
   persistentVolumes,
   type RemovalOptions,
   removeRealNode,
   terminateHungContainerd,
   terminateRealPods,
-} from '../actors/node/agent/real/real-removal.ts';
+} from '../drivers/computer/real-removal.ts';
 import {
   checkCanErase,
   dataFolder,
   eraseLinkedVolumes,
   hasVolumeFolders,
   unlinkVolumes,
-} from '../actors/node/drivers/storage/real-locations.ts';
+} from '../drivers/storage/real-locations.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { removeContext } from './context.ts';
 import { startDnsForOlderAgent } from './dns/older-agent.ts';

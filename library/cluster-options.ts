@@ -5,12 +5,6 @@ import {
   OPTIONAL_CONTROLLERS,
   type OptionalController,
 } from '../actors/disabled-controllers.ts';
-import type { NodeConfig } from '../actors/node/agent/real/node-config.ts';
-import {
-  imageReference,
-  type SimulatedImage,
-  type SimulatedRun,
-} from '../actors/node/drivers/simulated/runtime-images.ts';
 import {
   type ActorDefinition,
   KERNEL_LIMITS,
@@ -23,6 +17,12 @@ import { poolConfig } from '../actors/service/load-balancer/config.ts';
 import { AUDIT_OPTIONS, type AuditOptions } from '../daemon/audit/options.ts';
 import type { NodeSettings } from '../daemon/node/settings/node-settings.ts';
 import { NODE_SETTINGS_OPTION, parseNodeSettings } from '../daemon/node/settings/parse.ts';
+import type { NodeConfig } from '../drivers/computer/node-config.ts';
+import {
+  imageReference,
+  type SimulatedImage,
+  type SimulatedRun,
+} from '../drivers/simulated/runtime-images.ts';
 import { ManualClock } from '../messaging/memory/index.ts';
 import type { Clock, Random, Trace } from '../messaging/ports.ts';
 import { Findings } from '../schemas/findings.ts';

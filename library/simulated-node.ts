@@ -2,17 +2,13 @@
 import { type Agent, type AgentOptions, startAgent } from '../actors/node/agent/agent.ts';
 import type { NodeCapacity } from '../actors/node/agent/resources/reservations.ts';
 import type { RecordEvent } from '../actors/node/agent/scope.ts';
-import { memoryRequests } from '../actors/node/drivers/nats-proxy/memory.ts';
-import { isHookPod } from '../actors/node/drivers/simulated/completion.ts';
-import type {
-  RuntimeCall,
-  SimulatedFault,
-  SimulatedRuntime,
-} from '../actors/node/drivers/simulated/runtime.ts';
-import type { SimulatedImage } from '../actors/node/drivers/simulated/runtime-images.ts';
 import type { PodRequest, PodResponse } from '../actors/node/ports/pod-requests.ts';
 import type { Prober } from '../actors/node/ports/prober.ts';
 import { driversOf, type SimulatedComputer, simulatedComputer } from '../daemon/node/simulated-computer.ts';
+import { memoryRequests } from '../drivers/nats-proxy/memory.ts';
+import { isHookPod } from '../drivers/simulated/completion.ts';
+import type { RuntimeCall, SimulatedFault, SimulatedRuntime } from '../drivers/simulated/runtime.ts';
+import type { SimulatedImage } from '../drivers/simulated/runtime-images.ts';
 import type { World } from '../messaging/ports.ts';
 import type { Taint } from '../schemas/pod/affinity.ts';
 import type { NodeGroup } from './node-groups.ts';

@@ -1,12 +1,12 @@
 // A state directory on loopback with a simulated node, in which a benchmark runs `troupe` as a user does.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { signalProcess } from '../../actors/node/drivers/runtime/processes.ts';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { readMembership } from '../../daemon/members/list.ts';
 import { type StateDirectory, statePaths } from '../../daemon/state/state-directory.ts';
 import { programPath, roleProcesses, serverProcesses } from '../../daemon/supervision/roles.ts';
 import { allServerProcesses } from '../../daemon/terminate-servers.ts';
+import { signalProcess } from '../../drivers/runtime/processes.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
 import { poll } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { CLUSTER, type Target, withNewerServer } from '../testbed.ts';

@@ -3,12 +3,12 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { NICENESS } from '../../actors/node/agent/real/dns-process.ts';
-import { writeCni } from '../../actors/node/drivers/network/cni.ts';
-import { startContainerd } from '../../actors/node/drivers/runtime/containerd/containerd.ts';
-import { loadCriProtocol } from '../../actors/node/drivers/runtime/cri/cri.ts';
 import { issueApiCertificates } from '../../daemon/gateway/certificates.ts';
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
+import { NICENESS } from '../../drivers/computer/dns-process.ts';
+import { writeCni } from '../../drivers/network/cni.ts';
+import { startContainerd } from '../../drivers/runtime/containerd/containerd.ts';
+import { loadCriProtocol } from '../../drivers/runtime/cri/cri.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import { startApiServer } from '../versus/api-server.ts';
 import { CONTROLLER, pathOf } from '../versus/kubernetes.ts';

@@ -1,7 +1,8 @@
 // Snapshots the computer state that the demo must not change: mounts, links, rules, routes, control groups,
 // `ip_forward` and Troupe's processes. The snapshots from before and after the demo are compared. Read-only.
-import { parseMounts } from '../../actors/node/drivers/runtime/mount-table.ts';
+
 import type { ComputerProbe } from '../../daemon/checks/check.ts';
+import { parseMounts } from '../../drivers/runtime/mount-table.ts';
 import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
 
 /** Resource names, by resource type. */

@@ -1,8 +1,9 @@
 // Pulls the demo's images before its first pod. A pod would retry a failed pull for minutes.
-import { realNodePaths } from '../../actors/node/agent/real/real-paths.ts';
-import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
-import { connectCri } from '../../actors/node/drivers/runtime/cri/cri.ts';
+
 import { statePaths } from '../../daemon/state/state-directory.ts';
+import { realNodePaths } from '../../drivers/computer/real-paths.ts';
+import { containerdPaths } from '../../drivers/runtime/containerd/containerd-config.ts';
+import { connectCri } from '../../drivers/runtime/cri/cri.ts';
 import { printableLine } from '../print/printable.ts';
 import type { DemoOptions } from './context.ts';
 

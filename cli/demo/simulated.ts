@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { decode, encode } from 'dns-packet';
 import { LABEL } from '../../actors/node/agent/scope.ts';
-import { gatewayAddress } from '../../actors/node/drivers/network/gateway.ts';
 import type { Mount } from '../../actors/node/ports/runtime.ts';
+import { gatewayAddress } from '../../drivers/network/gateway.ts';
 import { type Cluster, startCluster } from '../../library/cluster.ts';
 import type { SimulatedComputer } from '../../library/simulated-node.ts';
 import { ManualClock } from '../../messaging/memory/index.ts';

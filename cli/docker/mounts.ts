@@ -1,7 +1,7 @@
 // `--mount`: folders of this computer that the node sees. A container that erases the cluster never has them.
 import { statSync } from 'node:fs';
 import { posix, resolve } from 'node:path';
-import { KUBELET_ROOT, rebasePath } from '../../actors/node/drivers/volumes/real-kubelet-paths.ts';
+import { KUBELET_ROOT, rebasePath } from '../../drivers/volumes/real-kubelet-paths.ts';
 import { UsageError } from '../errors.ts';
 import { VOLUME_PATH } from './locations.ts';
 

@@ -5,9 +5,9 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, isAbsolute, resolve } from 'node:path';
-import { readSettingsFile } from '../../actors/node/drivers/runtime/containerd/registries-file.ts';
-import { stringOf, tomlEntries } from '../../actors/node/drivers/runtime/containerd/toml-entries.ts';
 import { logWarnings, type Progress } from '../../daemon/reporting.ts';
+import { readSettingsFile } from '../../drivers/runtime/containerd/registries-file.ts';
+import { stringOf, tomlEntries } from '../../drivers/runtime/containerd/toml-entries.ts';
 import { orElse } from '../../schemas/errors.ts';
 import { isPlainObject, sameJson } from '../../schemas/json.ts';
 import { parseDocuments } from '../../schemas/manifest.ts';

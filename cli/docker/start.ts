@@ -1,6 +1,7 @@
 // Creates the container of a cluster, and waits until `troupe up` in it is ready and this computer can reach it.
-import { IN_DOCKER_VARIABLE, type InDocker } from '../../actors/node/drivers/network/in-docker.ts';
+
 import { logWarnings } from '../../daemon/reporting.ts';
+import { IN_DOCKER_VARIABLE, type InDocker } from '../../drivers/network/in-docker.ts';
 import { poll } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { DROPPED } from '../up/remembered-flags.ts';

@@ -1,8 +1,9 @@
 // `troupe doctor --fix`: gets the current nats-server, and installs the missing packages with apt-get, after printing
 // every command that it will run. A user without root can run only simulated nodes, and gets only nats-server.
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+
 import type { ComputerProbe } from '../../daemon/checks/check.ts';
 import { isDebianFamily, isInstalled, missingPackages } from '../../daemon/checks/package-checks.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
 import { findServer, installedVersion } from '../../messaging/nats-server/binary.ts';
 import { DOWNLOAD } from '../../messaging/nats-server/install-advice.ts';
 import { orElse, TroupeError } from '../../schemas/errors.ts';

@@ -3,8 +3,6 @@
 
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { policyTable } from '../../actors/node/drivers/firewall/table.ts';
-import { visibleMounts } from '../../actors/node/drivers/runtime/mount-table.ts';
 import { type Check, type ComputerProbe, ok, warning } from '../../daemon/checks/check.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
 import { supervisorPid } from '../../daemon/start.ts';
@@ -14,6 +12,8 @@ import {
   readPlan,
   statePaths,
 } from '../../daemon/state/state-directory.ts';
+import { policyTable } from '../../drivers/firewall/table.ts';
+import { visibleMounts } from '../../drivers/runtime/mount-table.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
 import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
 import { labChecks } from './lab-checks.ts';

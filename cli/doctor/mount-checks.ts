@@ -1,9 +1,10 @@
 // Checks the folders of `--mount`, in the container of a cluster in Docker. A mount keeps the folder that it started
 // with, even if a program deletes that and creates another of the same name.
-import { inDocker } from '../../actors/node/drivers/network/in-docker.ts';
-import { visibleMounts } from '../../actors/node/drivers/runtime/mount-table.ts';
+
 import { type Check, type ComputerProbe, warning } from '../../daemon/checks/check.ts';
 import { directoryFlag } from '../../daemon/printed-command.ts';
+import { inDocker } from '../../drivers/network/in-docker.ts';
+import { visibleMounts } from '../../drivers/runtime/mount-table.ts';
 
 /** One warning for each folder that was deleted. */
 export async function mountChecks(probe: Pick<ComputerProbe, 'read'>, directory: string): Promise<Check[]> {

@@ -1,7 +1,6 @@
 // `troupe member invite`: prepares the cluster for more members, and prints the command with which they join.
 
 import { existsSync } from 'node:fs';
-import { defaultAddress, ipv4Routes } from '../../actors/node/agent/real/real-computer.ts';
 import { createToken } from '../../daemon/join/tokens.ts';
 import { parseListenFlag } from '../../daemon/listen.ts';
 import { checkQuorum } from '../../daemon/members/health.ts';
@@ -14,6 +13,7 @@ import { isLoopback } from '../../daemon/nats-server/index.ts';
 import { directoryFlag } from '../../daemon/printed-command.ts';
 import { supervisorPid } from '../../daemon/start.ts';
 import { canInstallUnit, UNIT_PATH } from '../../daemon/supervision/systemd-unit.ts';
+import { defaultAddress, ipv4Routes } from '../../drivers/computer/real-computer.ts';
 import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { UsageError } from '../errors.ts';

@@ -2,10 +2,10 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { realNodePaths } from '../../actors/node/agent/real/real-paths.ts';
 import { SHAPE_FILE } from '../../actors/node/agent/registration/joined-world.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
 import { roleProcesses } from '../../daemon/supervision/roles.ts';
+import { realNodePaths } from '../../drivers/computer/real-paths.ts';
 import { syncPath } from '../../messaging/nats-server/durable-file.ts';
 
 /** Without the cluster's stored settings, an agent waits for a host, however long that takes to start. */

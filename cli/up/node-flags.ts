@@ -1,9 +1,9 @@
 // The flags of a node's settings, for `up`, `node` and `node join`.
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
-import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
 import { type GivenSettings, parseNodeSettings } from '../../daemon/node/settings/parse.ts';
 import { NODE_FLAGS } from '../../daemon/node/settings/table.ts';
+import type { NodeConfig } from '../../drivers/computer/node-config.ts';
 import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { flagName } from './remembered-flags.ts';

@@ -1,7 +1,7 @@
 // Parses the flags that `up`, `host join` and `node join` share into the settings of a plan.
 
-import { checkProxy } from '../../actors/node/drivers/network/packet-rules.ts';
 import type { PlanSettings } from '../../daemon/state/state-directory.ts';
+import { checkProxy } from '../../drivers/network/packet-rules.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type ApiFlags, parseApiListen, parseTlsSans } from '../gateway/flag.ts';
 import { type AuditFlags, parseAuditFlags } from './audit-flags.ts';

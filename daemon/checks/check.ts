@@ -1,6 +1,6 @@
 // The result type of computer checks, and the port through which they inspect the computer. A check removes whatever
 // it creates. The fields of a check are also the JSON output of `troupe doctor`.
-import type { DiskLevels } from '../../actors/node/drivers/pressure/real.ts';
+import type { DiskLevels } from '../../drivers/pressure/real.ts';
 
 /** `missing`: Troupe cannot run. `warning`: it runs, but the user should be informed. */
 export type Verdict = 'ok' | 'warning' | 'missing';

@@ -1,9 +1,9 @@
 // Checks that the installed containerd applies the node's settings.
-import { readConfigAdditions } from '../../actors/node/drivers/runtime/containerd/config-additions.ts';
+import { readConfigAdditions } from '../../drivers/runtime/containerd/config-additions.ts';
 import {
   readsRegistryCredentials,
   tryConfigAdditions,
-} from '../../actors/node/drivers/runtime/containerd/config-trial.ts';
+} from '../../drivers/runtime/containerd/config-trial.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type Check, type ComputerProbe, missing, ok, warning } from './check.ts';
 

@@ -1,9 +1,9 @@
 // Checks the file systems of a state directory: their free space, and whether they can hold an overlay.
 import { shortagesOf } from '../../actors/node/agent/eviction/thresholds.ts';
-import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
-import { evictionThresholdsOf, type NodeDefaults } from '../../actors/node/agent/real/node-defaults.ts';
-import { realNodePaths } from '../../actors/node/agent/real/real-paths.ts';
-import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
+import type { NodeConfig } from '../../drivers/computer/node-config.ts';
+import { evictionThresholdsOf, type NodeDefaults } from '../../drivers/computer/node-defaults.ts';
+import { realNodePaths } from '../../drivers/computer/real-paths.ts';
+import { containerdPaths } from '../../drivers/runtime/containerd/containerd-config.ts';
 import { statePaths } from '../state/state-directory.ts';
 import { type Check, type ComputerProbe, failureOf, missing, ok, warning } from './check.ts';
 import { addedChoice, defaultsOf } from './node-choices.ts';

@@ -3,14 +3,14 @@
 // Anything else is reported with the command that opens it. No pod exists yet that could send a packet, so the check
 // follows the rules that match all traffic of the pod network.
 
-import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
+import type { NodeConfig } from '../../drivers/computer/node-config.ts';
 import {
   addsForwardChain,
   type NodeDefaults,
   newNodeDefaults,
   storedNodeDefaults,
-} from '../../actors/node/agent/real/node-defaults.ts';
-import { forwardChainName, LEGACY_TABLES } from '../../actors/node/drivers/network/forward-chain.ts';
+} from '../../drivers/computer/node-defaults.ts';
+import { forwardChainName, LEGACY_TABLES } from '../../drivers/network/forward-chain.ts';
 import { POD_NETWORK } from '../../schemas/addresses.ts';
 import { orElse } from '../../schemas/errors.ts';
 import { contains } from '../../schemas/ipv4-range.ts';

@@ -1,5 +1,5 @@
 // Checks the kernel's support for the pod network and for Services.
-import { BRIDGE_NETFILTER_SYSCTL } from '../../actors/node/drivers/network/bridge-netfilter.ts';
+import { BRIDGE_NETFILTER_SYSCTL } from '../../drivers/network/bridge-netfilter.ts';
 import { type Check, type ComputerProbe, ok, warning } from './check.ts';
 
 export async function bridgeFilterCheck(probe: ComputerProbe): Promise<Check> {

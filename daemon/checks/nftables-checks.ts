@@ -1,16 +1,17 @@
 // Checks that the kernel takes the node's nftables rules. `nft --check` has the kernel build them, and then discards
 // them. One run covers all rules; only after a failure do further runs find the tables and options concerned.
-import { policyScript } from '../../actors/node/drivers/firewall/table.ts';
-import { ipvsFilterScript } from '../../actors/node/drivers/network/ipvs/filter.ts';
-import { masqueradeTable } from '../../actors/node/drivers/network/masquerade.ts';
-import { announcedAddressScript } from '../../actors/node/drivers/network/nftables/announced-filter.ts';
-import { baseTableScript, serviceTableName } from '../../actors/node/drivers/network/nftables/base-table.ts';
-import { nftChangeScript } from '../../actors/node/drivers/network/nftables/change.ts';
-import { buildTableContent, emptyContent } from '../../actors/node/drivers/network/nftables/content.ts';
-import type { ProxyMode } from '../../actors/node/drivers/network/packet-rules.ts';
-import { releasedAddressScript } from '../../actors/node/drivers/network/released-addresses.ts';
+
 import type { FirewallRules } from '../../actors/node/ports/firewall.ts';
 import type { PortRoute } from '../../actors/node/ports/proxy.ts';
+import { policyScript } from '../../drivers/firewall/table.ts';
+import { ipvsFilterScript } from '../../drivers/network/ipvs/filter.ts';
+import { masqueradeTable } from '../../drivers/network/masquerade.ts';
+import { announcedAddressScript } from '../../drivers/network/nftables/announced-filter.ts';
+import { baseTableScript, serviceTableName } from '../../drivers/network/nftables/base-table.ts';
+import { nftChangeScript } from '../../drivers/network/nftables/change.ts';
+import { buildTableContent, emptyContent } from '../../drivers/network/nftables/content.ts';
+import type { ProxyMode } from '../../drivers/network/packet-rules.ts';
+import { releasedAddressScript } from '../../drivers/network/released-addresses.ts';
 import type { Allowance } from '../../schemas/protocols/network-policy.ts';
 import { type Check, type ComputerProbe, failureOf, missing, ok, type Verdict } from './check.ts';
 

@@ -1,14 +1,14 @@
 // What a node uses, or would use at its first start. A file that cannot be read counts as absent: a start reports it.
-import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
+import type { NodeConfig } from '../../drivers/computer/node-config.ts';
 import {
   APPARMOR_SWITCH,
   type NodeDefaults,
   newNodeDefaults,
   storedNodeDefaults,
-} from '../../actors/node/agent/real/node-defaults.ts';
-import { readConfigAdditions } from '../../actors/node/drivers/runtime/containerd/config-additions.ts';
-import { CRI } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
-import { dottedKey, stringOf } from '../../actors/node/drivers/runtime/containerd/toml-entries.ts';
+} from '../../drivers/computer/node-defaults.ts';
+import { readConfigAdditions } from '../../drivers/runtime/containerd/config-additions.ts';
+import { CRI } from '../../drivers/runtime/containerd/containerd-config.ts';
+import { dottedKey, stringOf } from '../../drivers/runtime/containerd/toml-entries.ts';
 import { orElse } from '../../schemas/errors.ts';
 import { statePaths } from '../state/state-directory.ts';
 import type { ComputerProbe } from './check.ts';

@@ -1,9 +1,9 @@
 // Runs the table of checks: all of it for `doctor`, and before a start the rows that decide whether pods can run.
 import { join } from 'node:path';
-import { realNodePaths } from '../../actors/node/agent/real/real-paths.ts';
 import { parseShape, SHAPE_FILE } from '../../actors/node/agent/registration/joined-world.ts';
 import { NODE_FILE } from '../../actors/node/agent/registration/node-checkpoint.ts';
 import { networksOf } from '../../actors/service/cluster-ranges.ts';
+import { realNodePaths } from '../../drivers/computer/real-paths.ts';
 import type { Clock, World } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { statePaths } from '../state/state-directory.ts';

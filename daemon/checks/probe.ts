@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { dirname } from 'node:path';
-import { type DiskLevels, diskLevels } from '../../actors/node/drivers/pressure/real.ts';
-import { findProgram } from '../../actors/node/drivers/runtime/processes.ts';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { type DiskLevels, diskLevels } from '../../drivers/pressure/real.ts';
+import { findProgram } from '../../drivers/runtime/processes.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
 import type { ComputerProbe } from './check.ts';
 
 export function realProbe(): ComputerProbe {

@@ -1,10 +1,10 @@
 // Finds routes of the computer, such as those of a VPN, that overlap the pod or Service network.
 
-import { isDefaultRoute } from '../../actors/node/agent/real/real-computer.ts';
-import { type KernelRoute, routeText } from '../../actors/node/drivers/network/foreign-routes.ts';
-import { routeMetric } from '../../actors/node/drivers/network/real-routes.ts';
 import { NODE_PREFIX } from '../../actors/node/effects.ts';
 import type { ClusterNetworks } from '../../actors/resources/index.ts';
+import { isDefaultRoute } from '../../drivers/computer/real-computer.ts';
+import { type KernelRoute, routeText } from '../../drivers/network/foreign-routes.ts';
+import { routeMetric } from '../../drivers/network/real-routes.ts';
 import { overlaps, subnetsOf } from '../../schemas/ipv4-range.ts';
 import { type Check, type ComputerProbe, missing, ok, warning } from './check.ts';
 

@@ -1,11 +1,11 @@
 // Checks the container runtime: that a private containerd can start containers, or that a running one answers.
 import { existsSync } from 'node:fs';
-import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
-import { realNodePaths } from '../../actors/node/agent/real/real-paths.ts';
-import { runningContainerd } from '../../actors/node/drivers/runtime/containerd/containerd.ts';
-import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
-import { selectOciRuntimes } from '../../actors/node/drivers/runtime/containerd/oci-runtimes.ts';
-import { cgroupDriverOf, connectCri } from '../../actors/node/drivers/runtime/cri/cri.ts';
+import type { NodeConfig } from '../../drivers/computer/node-config.ts';
+import { realNodePaths } from '../../drivers/computer/real-paths.ts';
+import { runningContainerd } from '../../drivers/runtime/containerd/containerd.ts';
+import { containerdPaths } from '../../drivers/runtime/containerd/containerd-config.ts';
+import { selectOciRuntimes } from '../../drivers/runtime/containerd/oci-runtimes.ts';
+import { cgroupDriverOf, connectCri } from '../../drivers/runtime/cri/cri.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { statePaths } from '../state/state-directory.ts';

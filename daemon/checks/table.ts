@@ -1,8 +1,9 @@
 // The one table of the computer's checks. `doctor` prints every row. `up`, `join`, the demo and `startCluster` run the
 // rows that have `atStart`. A row tries something, and a failure names its consequence and a remedy. Where these depend
 // on what the trial finds, the trial states them.
-import { proxyOf } from '../../actors/node/agent/real/node-defaults.ts';
+
 import type { ClusterNetworks } from '../../actors/resources/index.ts';
+import { proxyOf } from '../../drivers/computer/node-defaults.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import type { ClusterPlan } from '../state/state-directory.ts';
 import { cgroupCheck } from './cgroup-checks.ts';

@@ -8,10 +8,10 @@ import type { DnsStatus } from '../../actors/node/agent/network/dns/supervised-s
 import { Zone } from '../../actors/node/agent/network/dns/zone.ts';
 import { ZoneResponses } from '../../actors/node/agent/network/dns/zone-responses.ts';
 import { ReceivedNames } from '../../actors/node/agent/network/dns/zone-updates.ts';
-import { computerNameServers, dockerHostAddresses } from '../../actors/node/agent/real/real-resolver.ts';
-import { DNS_LIMITS as limits } from '../../actors/node/drivers/dns/limits.ts';
-import { linesOf } from '../../actors/node/drivers/dns/real-framing.ts';
-import { RealDnsSockets } from '../../actors/node/drivers/dns/real-sockets.ts';
+import { computerNameServers, dockerHostAddresses } from '../../drivers/computer/real-resolver.ts';
+import { DNS_LIMITS as limits } from '../../drivers/dns/limits.ts';
+import { linesOf } from '../../drivers/dns/real-framing.ts';
+import { RealDnsSockets } from '../../drivers/dns/real-sockets.ts';
 import type { Trace } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/clock.ts';

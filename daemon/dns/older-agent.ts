@@ -6,10 +6,10 @@ import { namesViewOf } from '../../actors/node/agent/network/dns/service-names.t
 import { zoneUpdateOf } from '../../actors/node/agent/network/dns/zone-updates.ts';
 import { CACHE_FILE, cachedView } from '../../actors/node/agent/network/services/cache.ts';
 import { NO_RESOLVER } from '../../actors/node/agent/pod/dns.ts';
-import { connectDnsProcess, dnsProcesses } from '../../actors/node/agent/real/dns-process.ts';
-import { realNodePaths } from '../../actors/node/agent/real/real-paths.ts';
-import { podCidrOfBridge } from '../../actors/node/drivers/network/bridge.ts';
-import { gatewayAddress } from '../../actors/node/drivers/network/gateway.ts';
+import { connectDnsProcess, dnsProcesses } from '../../drivers/computer/dns-process.ts';
+import { realNodePaths } from '../../drivers/computer/real-paths.ts';
+import { podCidrOfBridge } from '../../drivers/network/bridge.ts';
+import { gatewayAddress } from '../../drivers/network/gateway.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { readPlan, type StateDirectory } from '../state/state-directory.ts';
 import { roleProcesses } from '../supervision/roles.ts';

@@ -3,9 +3,9 @@
 
 import { existsSync, readFileSync } from 'node:fs';
 import { auditLogOf } from '../../actors/access/audit/log.ts';
-import { bindAddress } from '../../actors/node/drivers/network/in-docker.ts';
 import type { View } from '../../actors/runtime/index.ts';
 import { type Client, clientOf } from '../../client/index.ts';
+import { bindAddress } from '../../drivers/network/in-docker.ts';
 import type { Gateway } from '../../gateway/index.ts';
 import { GATEWAY_SENDER } from '../../messaging/access.ts';
 import type { World } from '../../messaging/ports.ts';

@@ -4,7 +4,7 @@
 
 import { closeSync, existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { bindAddress } from '../../actors/node/drivers/network/in-docker.ts';
+import { bindAddress } from '../../drivers/network/in-docker.ts';
 import { findServer, natsServerVersion } from '../../messaging/nats-server/binary.ts';
 import {
   type ClusterSettings,

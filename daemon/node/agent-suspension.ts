@@ -6,7 +6,7 @@ import { chmod, rm } from 'node:fs/promises';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { SHUTDOWN_GROUPS, type ShutdownGroup } from '../../actors/node/agent/pod/node-shutdown.ts';
-import { realNodePaths } from '../../actors/node/agent/real/real-paths.ts';
+import { realNodePaths } from '../../drivers/computer/real-paths.ts';
 import type { Clock, Timer } from '../../messaging/ports.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
 

@@ -2,9 +2,9 @@
 // `troupe up`, so that `troupe down` can clean up after a program that was killed.
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
-import { type RealNode, type RealNodeOptions, startRealNode } from '../../actors/node/agent/real/real.ts';
-import { removeRealNode } from '../../actors/node/agent/real/real-removal.ts';
+import type { NodeConfig } from '../../drivers/computer/node-config.ts';
+import { type RealNode, type RealNodeOptions, startRealNode } from '../../drivers/computer/real.ts';
+import { removeRealNode } from '../../drivers/computer/real-removal.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
 import { packageFile } from '../../messaging/system/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';

@@ -6,22 +6,22 @@ import { AgentClient } from '../../actors/node/agent/api/agent-client.ts';
 import { batchedEventSink } from '../../actors/node/agent/api/event-batches.ts';
 import { AGENT_LIMITS } from '../../actors/node/agent/limits.ts';
 import type { ShutdownGroup } from '../../actors/node/agent/pod/node-shutdown.ts';
-import { watchAddress } from '../../actors/node/agent/real/address-watch.ts';
-import { type NodeConfig, overrideConfig } from '../../actors/node/agent/real/node-config.ts';
-import { type RealNode, startRealNode } from '../../actors/node/agent/real/real.ts';
-import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
-import { realNodePaths } from '../../actors/node/agent/real/real-paths.ts';
+import { joinWorld } from '../../actors/node/agent/registration/joined-world.ts';
+import type { RecordEvent } from '../../actors/node/agent/scope.ts';
+import { EventRecorder, KERNEL_LIMITS } from '../../actors/resources/index.ts';
+import { watchAddress } from '../../drivers/computer/address-watch.ts';
+import { type NodeConfig, overrideConfig } from '../../drivers/computer/node-config.ts';
+import { type RealNode, startRealNode } from '../../drivers/computer/real.ts';
+import { readComputerInfo } from '../../drivers/computer/real-computer.ts';
+import { realNodePaths } from '../../drivers/computer/real-paths.ts';
 import {
   type RemovalOptions,
   removeRealNode,
   terminateRealPods,
-} from '../../actors/node/agent/real/real-removal.ts';
-import { joinWorld } from '../../actors/node/agent/registration/joined-world.ts';
-import type { RecordEvent } from '../../actors/node/agent/scope.ts';
-import { openFiles } from '../../actors/node/drivers/files/real.ts';
-import { loadCriProtocol } from '../../actors/node/drivers/runtime/cri/cri.ts';
-import { protectFromOomKiller } from '../../actors/node/drivers/runtime/oom-score.ts';
-import { EventRecorder, KERNEL_LIMITS } from '../../actors/resources/index.ts';
+} from '../../drivers/computer/real-removal.ts';
+import { openFiles } from '../../drivers/files/real.ts';
+import { loadCriProtocol } from '../../drivers/runtime/cri/cri.ts';
+import { protectFromOomKiller } from '../../drivers/runtime/oom-score.ts';
 import type { NatsWorld } from '../../messaging/nats/index.ts';
 import { parseServerUrl } from '../../messaging/nats/settings.ts';
 import type { Clock, Trace, World } from '../../messaging/ports.ts';

@@ -2,10 +2,10 @@
 // and its plan names the bridge and cgroups of the original.
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { realNodePaths } from '../../actors/node/agent/real/real-paths.ts';
-import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
-import { shimsOf } from '../../actors/node/drivers/runtime/processes.ts';
-import { provisionedVolumes } from '../../actors/node/drivers/storage/real-locations.ts';
+import { realNodePaths } from '../../drivers/computer/real-paths.ts';
+import { containerdPaths } from '../../drivers/runtime/containerd/containerd-config.ts';
+import { shimsOf } from '../../drivers/runtime/processes.ts';
+import { provisionedVolumes } from '../../drivers/storage/real-locations.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { isSameFile, lastServerDirectory } from './former-path.ts';
 import { type ClusterPlan, nodeResourceNames, type StateDirectory, statePaths } from './state-directory.ts';

@@ -4,11 +4,11 @@
 import { chmodSync, existsSync, mkdirSync, readFileSync, statSync } from 'node:fs';
 import { rename } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
-import { bridgeName } from '../../actors/node/drivers/network/cni.ts';
 import type { LivenessLimits } from '../../actors/node/liveness.ts';
 import type { Retention } from '../../actors/runtime/index.ts';
 import type { ServiceRanges } from '../../actors/service/cluster-ranges.ts';
+import type { NodeConfig } from '../../drivers/computer/node-config.ts';
+import { bridgeName } from '../../drivers/network/cni.ts';
 import { serverPaths, syncsEachWrite } from '../../messaging/nats-server/configuration.ts';
 import { syncPath, writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';

@@ -4,7 +4,7 @@
 import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs';
 import { rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { removeLocalTree } from '../../actors/node/drivers/files/real-remove-tree.ts';
+import { removeLocalTree } from '../../drivers/files/real-remove-tree.ts';
 import { isLocalStore } from '../../messaging/nats-server/local-directory.ts';
 import { isLockFile, LOCK_FILE } from '../../messaging/nats-server/pipe-lock.ts';
 import { TroupeError } from '../../schemas/errors.ts';

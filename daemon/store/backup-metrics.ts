@@ -1,6 +1,6 @@
 // The gauges of this computer's scheduled backups. Its host serves them from the schedule's files, so they also show a
 // supervisor that is gone.
-import { checkAnswers } from '../../actors/node/drivers/files/real-shares.ts';
+import { checkAnswers } from '../../drivers/files/real-shares.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { type Family, family, type Sample } from '../../messaging/telemetry/metrics.ts';
 import type { ClusterPlan, StateDirectory } from '../state/state-directory.ts';

@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { lchown, mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { inDocker } from '../../actors/node/drivers/network/in-docker.ts';
+import { inDocker } from '../../drivers/network/in-docker.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import {
   type BackupExpiry,

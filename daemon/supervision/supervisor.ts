@@ -4,7 +4,7 @@
 
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { protectFromOomKiller } from '../../actors/node/drivers/runtime/oom-score.ts';
+import { protectFromOomKiller } from '../../drivers/runtime/oom-score.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { saveContext } from '../context.ts';

@@ -7,16 +7,11 @@ import { mkdir, readdir, rm, stat, statfs } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { csiServices } from '../../actors/node/drivers/storage/csi/driver.ts';
-import {
-  createDiskImage,
-  enlargeImage,
-  growImage,
-  releaseImage,
-} from '../../actors/node/drivers/storage/real-images.ts';
-import { pathKind } from '../../actors/node/drivers/storage/real-kinds.ts';
 import type { NodeVolume } from '../../actors/node/ports/storage.ts';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
+import { csiServices } from '../../drivers/storage/csi/driver.ts';
+import { createDiskImage, enlargeImage, growImage, releaseImage } from '../../drivers/storage/real-images.ts';
+import { pathKind } from '../../drivers/storage/real-kinds.ts';
 import { bytesOf } from '../../schemas/quantity.ts';
 import { assertDetached, attach, detach } from './attachment.ts';
 import { copyImage, thawAll } from './image-copy.ts';

@@ -2,10 +2,10 @@
 // disks that support reflinks (XFS, Btrfs). On other disks only the written blocks are copied.
 import { chmod, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { mountsOfDevice } from '../../actors/node/drivers/runtime/mounts.ts';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { enlargeImage, loopDevices } from '../../actors/node/drivers/storage/real-images.ts';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
+import { mountsOfDevice } from '../../drivers/runtime/mounts.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
+import { enlargeImage, loopDevices } from '../../drivers/storage/real-images.ts';
 
 const COPY_MS = 600_000;
 

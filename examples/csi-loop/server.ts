@@ -1,8 +1,8 @@
 // Serves gRPC on a Unix socket. Each handler returns a response or throws, and errors become gRPC status codes.
 import { rmSync } from 'node:fs';
 import { Server, ServerCredentials, type ServiceDefinition, status } from '@grpc/grpc-js';
-import type { Wire } from '../../actors/node/drivers/storage/csi/driver.ts';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
+import type { Wire } from '../../drivers/storage/csi/driver.ts';
 
 export type Message = Wire;
 export type RpcHandlers = Readonly<Record<string, (request: Message) => Promise<Message> | Message>>;

@@ -1,8 +1,8 @@
 // `…/pods/web/portforward`: multiplexes connections to a pod's ports over one SPDY connection. Each forwarded
 // connection has two streams with the same request ID, one for data and one for errors.
 
-import type { SpdyHeaders } from '../../actors/node/drivers/spdy/headers.ts';
-import type { SpdyStream } from '../../actors/node/drivers/spdy/stream.ts';
+import type { SpdyHeaders } from '../../drivers/spdy/headers.ts';
+import type { SpdyStream } from '../../drivers/spdy/stream.ts';
 import { asTroupeError } from '../../messaging/envelope.ts';
 import { type PodStreamRequest, podKeyOf } from './stream-request.ts';
 

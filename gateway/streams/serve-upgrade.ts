@@ -3,8 +3,8 @@
 // except for a command that may finish; see command.ts.
 
 import { createWebSocketStream } from 'ws';
-import { SpdyConnection, type StreamHandler } from '../../actors/node/drivers/spdy/connection.ts';
 import { combineSignals } from '../../client/signals.ts';
+import { SpdyConnection, type StreamHandler } from '../../drivers/spdy/connection.ts';
 import { mayOutlastClient, relayCommand, requestedStreams, startCommand } from './command.ts';
 import { keepAlive, webSocketPeer } from './keep-alive.ts';
 import { STREAM_LIMITS } from './limits.ts';

@@ -1,8 +1,8 @@
 // An exec or attach client over SPDY, with one stream for each input and output and one for the exit status. After it
 // sends the status, the gateway waits up to `clientCloseMs` for the client to disconnect.
 
-import { SpdyConnection } from '../../actors/node/drivers/spdy/connection.ts';
-import type { SpdyStream } from '../../actors/node/drivers/spdy/stream.ts';
+import { SpdyConnection } from '../../drivers/spdy/connection.ts';
+import type { SpdyStream } from '../../drivers/spdy/stream.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import type { CommandClient, CommandStreams, Output } from './command.ts';
 import { STREAM_LIMITS } from './limits.ts';

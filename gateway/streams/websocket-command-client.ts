@@ -1,6 +1,6 @@
 // An exec or attach client over a WebSocket.
 import type { WebSocket } from 'ws';
-import { Backlog, ChunkQueue } from '../../actors/node/drivers/spdy/chunk-queue.ts';
+import { Backlog, ChunkQueue } from '../../drivers/spdy/chunk-queue.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import type { CommandClient, Output } from './command.ts';
 import { HeldOutput } from './held-output.ts';

@@ -2,7 +2,7 @@
 // WebSocket carries one connection to each port: the port at index n has the channel 2n for data and 2n + 1 for errors.
 // The first message on each channel is the port, in two bytes with the low one first.
 import type { WebSocket } from 'ws';
-import { Backlog, ChunkQueue } from '../../actors/node/drivers/spdy/chunk-queue.ts';
+import { Backlog, ChunkQueue } from '../../drivers/spdy/chunk-queue.ts';
 import { asTroupeError } from '../../messaging/envelope.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { STREAM_LIMITS } from './limits.ts';

@@ -1,5 +1,5 @@
 // Turns the plan of an experiment into a scenario and runs it.
-import { imageReference } from '../../actors/node/drivers/simulated/runtime-images.ts';
+import { imageReference } from '../../drivers/simulated/runtime-images.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Container } from '../../schemas/pod/container.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

@@ -1,12 +1,12 @@
 // Creates a lab: computes and stores its plan before creating any resource, then creates the switch, which reserves the
 // chosen address ranges.
 import { mkdirSync } from 'node:fs';
-import { ipv4Routes, readComputerInfo, routedCidrs } from '../../actors/node/agent/real/real-computer.ts';
-import { prepareContainerCgroup } from '../../actors/node/drivers/runtime/cgroups/pod-cgroups.ts';
 import { checkCanReplicate } from '../../daemon/members/server-options.ts';
 import { checkCanServeLeafNodes } from '../../daemon/nats-server/index.ts';
 import { createStateDirectory } from '../../daemon/state/state-directory.ts';
 import { refuseTakenNames } from '../../daemon/state/state-files.ts';
+import { ipv4Routes, readComputerInfo, routedCidrs } from '../../drivers/computer/real-computer.ts';
+import { prepareContainerCgroup } from '../../drivers/runtime/cgroups/pod-cgroups.ts';
 import { writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';

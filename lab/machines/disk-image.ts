@@ -12,11 +12,11 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { unmountAll } from '../../actors/node/drivers/runtime/mounts.ts';
-import { processPolling } from '../../actors/node/drivers/runtime/processes.ts';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { loopDevices } from '../../actors/node/drivers/storage/real-images.ts';
 import { namesIn } from '../../daemon/state/state-files.ts';
+import { unmountAll } from '../../drivers/runtime/mounts.ts';
+import { processPolling } from '../../drivers/runtime/processes.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
+import { loopDevices } from '../../drivers/storage/real-images.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll, retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';

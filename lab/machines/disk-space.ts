@@ -3,8 +3,8 @@
 // So one process for each lab makes the nodes' disks full while the computer is almost out of space.
 import { spawn } from 'node:child_process';
 import { existsSync, statfsSync, statSync } from 'node:fs';
-import { systemPath } from '../../actors/node/drivers/runtime/processes.ts';
 import { programPath } from '../../daemon/supervision/roles.ts';
+import { systemPath } from '../../drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import type { Disk } from './disk-control.ts';
 import { hasMount } from './disk-image.ts';

@@ -1,8 +1,8 @@
 // The disk of a machine's nats-server: a small tmpfs that survives the machine's power-off and is removed with the lab.
 // The disk-full fault shrinks it to its used size, and healing restores its size.
 import { mkdirSync, statfsSync } from 'node:fs';
-import { isMounted, mount } from '../../actors/node/drivers/runtime/mounts.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
+import { isMounted, mount } from '../../drivers/runtime/mounts.ts';
 import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { runChecked } from './tools.ts';

@@ -1,6 +1,6 @@
 // Adds delay and packet loss to a machine's link, in both directions. It uses the kernel's netem if available, and
 // otherwise a relay between the machine's port and its segment. All operations are idempotent.
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { type LabPlan, type MachinePlan, namespaceOf, SWITCH } from './plan.ts';
 import { type LinkImpairment, relayDevices, startRelay, stopRelay, updateRelay } from './relay.ts';

@@ -3,8 +3,8 @@
 import { cpSync, existsSync, mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
+import { containerdPaths } from '../../drivers/runtime/containerd/containerd-config.ts';
 import { machineNames } from './lab-files.ts';
 import { stateDirectoryOf } from './machine-state.ts';
 import { type LabPlan, labPaths } from './plan.ts';

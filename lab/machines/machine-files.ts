@@ -3,9 +3,9 @@
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { AgentLimits } from '../../actors/node/agent/limits.ts';
-import { INJECTED_KILLS } from '../../actors/node/drivers/runtime/injected-kills.ts';
 import { createStateDirectory, nodeResourceNames, writePlan } from '../../daemon/state/state-directory.ts';
 import { programPath, roleArguments } from '../../daemon/supervision/roles.ts';
+import { INJECTED_KILLS } from '../../drivers/runtime/injected-kills.ts';
 import { KUBELET_LIMITS, NODE_GRACE_PERIOD_MS, PROXY_DELAY_MS } from '../engine/kubernetes-profile.ts';
 import { installClock } from './clock.ts';
 import { registryUnit } from './images.ts';

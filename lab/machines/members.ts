@@ -3,12 +3,12 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
-import { INJECTED_KILLS } from '../../actors/node/drivers/runtime/injected-kills.ts';
-import { systemPath } from '../../actors/node/drivers/runtime/processes.ts';
 import type { Step } from '../../daemon/reporting.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
 import { programPath, roleArguments, SUPERVISE } from '../../daemon/supervision/roles.ts';
 import { KEEP_STOPPED } from '../../daemon/supervision/watchdog.ts';
+import { INJECTED_KILLS } from '../../drivers/runtime/injected-kills.ts';
+import { systemPath } from '../../drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';

@@ -4,10 +4,10 @@
 // snapshot. The cgroup of the pod holds the containers that are created later.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { CGROUP_ROOT } from '../../actors/node/drivers/runtime/cgroups/cgroups.ts';
-import { freezerAt, IS_FROZEN } from '../../actors/node/drivers/runtime/cgroups/freezer.ts';
-import { processPolling } from '../../actors/node/drivers/runtime/processes.ts';
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
+import { CGROUP_ROOT } from '../../drivers/runtime/cgroups/cgroups.ts';
+import { freezerAt, IS_FROZEN } from '../../drivers/runtime/cgroups/freezer.ts';
+import { processPolling } from '../../drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
 import { stateDirectoryOf } from './machine-state.ts';

@@ -4,7 +4,7 @@
 // volumes that it unmounts.
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { signalProcess } from '../../actors/node/drivers/runtime/processes.ts';
+import { signalProcess } from '../../drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { cutDiskPower, powerCutWarning, remountDisk } from './node-disk.ts';
 import { type LabPlan, labPaths, type MachinePlan } from './plan.ts';

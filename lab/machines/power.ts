@@ -11,7 +11,7 @@ import {
   signalProcess,
   systemPath,
   withDescendants,
-} from '../../actors/node/drivers/runtime/processes.ts';
+} from '../../drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
 import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';

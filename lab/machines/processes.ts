@@ -1,9 +1,9 @@
 // Finds the agent, containerd, host and nats-server of a lab machine among the descendants of its init. Each can be
 // killed, paused and resumed. The init restarts a killed unit.
 import { basename, join } from 'node:path';
-import { commandLine, signalProcess } from '../../actors/node/drivers/runtime/processes.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
 import { roleOfCommandLine } from '../../daemon/supervision/roles.ts';
+import { commandLine, signalProcess } from '../../drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { stateDirectoryOf } from './machine-state.ts';

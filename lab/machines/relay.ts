@@ -4,12 +4,7 @@
 import { spawn } from 'node:child_process';
 import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import {
-  commandLine,
-  killAndWait,
-  processPolling,
-  systemPath,
-} from '../../actors/node/drivers/runtime/processes.ts';
+import { commandLine, killAndWait, processPolling, systemPath } from '../../drivers/runtime/processes.ts';
 import { writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';

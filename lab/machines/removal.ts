@@ -2,14 +2,14 @@
 // left in, and can be repeated after an interruption.
 import { rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { removeCniCache } from '../../actors/node/drivers/network/cni.ts';
-import { cgroupFolders, removeCgroup } from '../../actors/node/drivers/runtime/cgroups/cgroups.ts';
-import { unmountAll } from '../../actors/node/drivers/runtime/mounts.ts';
-import { processPolling, signalProcess } from '../../actors/node/drivers/runtime/processes.ts';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { detachLoopDevicesBelow } from '../../actors/node/drivers/storage/real-images.ts';
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
 import { namesIn, removeIfEmpty } from '../../daemon/state/state-files.ts';
+import { removeCniCache } from '../../drivers/network/cni.ts';
+import { cgroupFolders, removeCgroup } from '../../drivers/runtime/cgroups/cgroups.ts';
+import { unmountAll } from '../../drivers/runtime/mounts.ts';
+import { processPolling, signalProcess } from '../../drivers/runtime/processes.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
+import { detachLoopDevicesBelow } from '../../drivers/storage/real-images.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
 import { realPath } from '../../messaging/system/process-paths.ts';

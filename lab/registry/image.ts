@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
-import type { Architecture } from '../../actors/node/drivers/runtime/containerd/pause-program.ts';
+import type { Architecture } from '../../drivers/runtime/containerd/pause-program.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { tarOfDirectory, tarOfFiles } from './tar.ts';
 import { pushBlob, pushManifest } from './uploads.ts';

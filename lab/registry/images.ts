@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { chmod, copyFile, mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { pauseProgram } from '../../actors/node/drivers/runtime/containerd/pause-program.ts';
+import { pauseProgram } from '../../drivers/runtime/containerd/pause-program.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { buildImage, computerArchitecture, type Image } from './image.ts';
 import { librariesOf } from './libraries.ts';

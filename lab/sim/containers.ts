@@ -1,9 +1,9 @@
 // The containers that actually run in a simulation, and the Services that they make available. Containers behave as the
 // scenario's `images` specify.
 
-import { SIGKILL_EXIT_CODE } from '../../actors/node/drivers/simulated/runtime-container.ts';
-import { imageReference, type SimulatedRun } from '../../actors/node/drivers/simulated/runtime-images.ts';
 import type { ContainerConfig, RuntimeEvent } from '../../actors/node/ports/runtime.ts';
+import { SIGKILL_EXIT_CODE } from '../../drivers/simulated/runtime-container.ts';
+import { imageReference, type SimulatedRun } from '../../drivers/simulated/runtime-images.ts';
 import type { Clock, Random } from '../../messaging/ports.ts';
 import type { Container } from '../../schemas/pod/container.ts';
 import { allContainersOf } from '../../schemas/pod/containers.ts';

@@ -1,5 +1,5 @@
 // Injects the faults of a scenario into a simulated world.
-import { SIGKILL_EXIT_CODE } from '../../actors/node/drivers/simulated/runtime-container.ts';
+import { SIGKILL_EXIT_CODE } from '../../drivers/simulated/runtime-container.ts';
 import { type CommonFault, type FaultContext, injectCommonFault } from '../../library/fault-injection.ts';
 import { chance, fullStoreRule, messageRule, watchBreakRule } from '../../messaging/memory/fault-rules.ts';
 import type { Heal, Injection, WorldFault } from '../engine/world.ts';

@@ -1,7 +1,7 @@
 // Matches the image patterns of a scenario, and decides when and how a simulated container exits.
 
-import { completionMs } from '../../actors/node/drivers/simulated/completion.ts';
-import type { SimulatedRun, SimulatedUsage } from '../../actors/node/drivers/simulated/runtime-images.ts';
+import { completionMs } from '../../drivers/simulated/completion.ts';
+import type { SimulatedRun, SimulatedUsage } from '../../drivers/simulated/runtime-images.ts';
 import type { Random } from '../../messaging/ports.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import type { Container } from '../../schemas/pod/container.ts';

@@ -1,9 +1,10 @@
 // A simulated CSI driver for the disks of a cloud provider. A disk belongs to a zone, and takes time to attach and
 // detach. A claim for several nodes gets a file share, which every node can mount at once.
-import { checkPath } from '../../actors/node/drivers/files/paths.ts';
+
 import type { NodeVolume, Storage, VolumeUse } from '../../actors/node/ports/storage.ts';
 import { IGNORE_ATTACHMENTS } from '../../actors/pod/scheduling/volumes.ts';
 import { isServiceProvisioner } from '../../actors/volume/provisioners.ts';
+import { checkPath } from '../../drivers/files/paths.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type {

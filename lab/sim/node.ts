@@ -1,21 +1,21 @@
 // A production agent in a simulated process, on a computer whose containers and disk outlive that process. Among the
 // agent's ports, `names` are the DNS sockets, and `levels` are the free resources that decide evictions.
 import { type AgentOptions, startAgent } from '../../actors/node/agent/agent.ts';
-import { MemoryDnsSockets } from '../../actors/node/drivers/dns/memory-sockets.ts';
-import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';
-import { MemoryPodRoutes } from '../../actors/node/drivers/network/memory-routes.ts';
-import { MemoryPacketRules } from '../../actors/node/drivers/proxy/memory-rules.ts';
+import type { Levels } from '../../actors/node/ports/computer.ts';
+import type { Storage } from '../../actors/node/ports/storage.ts';
+import { MemoryDnsSockets } from '../../drivers/dns/memory-sockets.ts';
+import { MemoryFiles } from '../../drivers/files/memory.ts';
+import { MemoryPodRoutes } from '../../drivers/network/memory-routes.ts';
+import { MemoryPacketRules } from '../../drivers/proxy/memory-rules.ts';
 import {
   type RuntimeCall,
   SimulatedRuntime,
   type SimulatedRuntimeOptions,
-} from '../../actors/node/drivers/simulated/runtime.ts';
-import { simulatedError } from '../../actors/node/drivers/simulated/runtime-errors.ts';
-import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
-import { shareRepositories } from '../../actors/node/drivers/storage/memory-snapshots.ts';
-import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
-import type { Levels } from '../../actors/node/ports/computer.ts';
-import type { Storage } from '../../actors/node/ports/storage.ts';
+} from '../../drivers/simulated/runtime.ts';
+import { simulatedError } from '../../drivers/simulated/runtime-errors.ts';
+import { MemoryStorage } from '../../drivers/storage/memory.ts';
+import { shareRepositories } from '../../drivers/storage/memory-snapshots.ts';
+import { MemoryVolumes } from '../../drivers/volumes/memory.ts';
 import { simulatedDrivers } from '../../library/simulated-node.ts';
 import type { Clock, World } from '../../messaging/ports.ts';
 import { POD_NETWORK } from '../../schemas/addresses.ts';

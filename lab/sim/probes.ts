@@ -4,7 +4,7 @@ import type {
   SimulatedExec,
   SimulatedProbeRequest,
   SimulatedProbeResponse,
-} from '../../actors/node/drivers/simulated/runtime-images.ts';
+} from '../../drivers/simulated/runtime-images.ts';
 import type { Container } from '../../schemas/pod/container.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { knownPorts, serverContainers } from '../engine/service-ports.ts';

@@ -2,9 +2,9 @@
 import { appendFile, mkdtemp, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';
-import { openFiles } from '../../actors/node/drivers/files/real.ts';
 import type { Files } from '../../actors/node/ports/computer.ts';
+import { MemoryFiles } from '../../drivers/files/memory.ts';
+import { openFiles } from '../../drivers/files/real.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 import { createVolatileDisk } from '../support/volatile-disk.ts';
 

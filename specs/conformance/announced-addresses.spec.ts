@@ -6,11 +6,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import {
   ADDRESS_LIFETIME_SECONDS,
   MemoryAnnouncedAddresses,
-} from '../../actors/node/drivers/network/announced-addresses.ts';
-import { ipvsDeviceName } from '../../actors/node/drivers/network/ipvs/device.ts';
-import { RealAnnouncedAddresses } from '../../actors/node/drivers/network/real-announced-addresses.ts';
-import { routeMetric } from '../../actors/node/drivers/network/real-routes.ts';
-import { probeServer } from '../../actors/node/drivers/network/server-probe.ts';
+} from '../../drivers/network/announced-addresses.ts';
+import { ipvsDeviceName } from '../../drivers/network/ipvs/device.ts';
+import { RealAnnouncedAddresses } from '../../drivers/network/real-announced-addresses.ts';
+import { routeMetric } from '../../drivers/network/real-routes.ts';
+import { probeServer } from '../../drivers/network/server-probe.ts';
 import {
   ADDRESS,
   BRIDGE,

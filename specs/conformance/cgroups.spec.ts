@@ -3,14 +3,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { CGROUP_ROOT, isCgroupV2, removeCgroup } from '../../actors/node/drivers/runtime/cgroups/cgroups.ts';
-import {
-  containerMemory,
-  containerTasks,
-} from '../../actors/node/drivers/runtime/cgroups/container-cgroup.ts';
-import { MemoryCgroups } from '../../actors/node/drivers/runtime/cgroups/memory-cgroups.ts';
-import { podCgroups } from '../../actors/node/drivers/runtime/cgroups/pod-cgroups.ts';
 import type { CgroupLimits } from '../../actors/node/ports/computer.ts';
+import { CGROUP_ROOT, isCgroupV2, removeCgroup } from '../../drivers/runtime/cgroups/cgroups.ts';
+import { containerMemory, containerTasks } from '../../drivers/runtime/cgroups/container-cgroup.ts';
+import { MemoryCgroups } from '../../drivers/runtime/cgroups/memory-cgroups.ts';
+import { podCgroups } from '../../drivers/runtime/cgroups/pod-cgroups.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 
 const GROUP = `/troupe-spec-${process.pid}`;

@@ -2,10 +2,10 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { memoryDisk } from '../../actors/node/drivers/disk/memory.ts';
-import { realDisk } from '../../actors/node/drivers/disk/real.ts';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { DiskUsage } from '../../actors/node/ports/computer.ts';
+import { memoryDisk } from '../../drivers/disk/memory.ts';
+import { realDisk } from '../../drivers/disk/real.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
 import { selectSides } from '../support/sides.ts';
 
 const MIB = 1024 ** 2;

@@ -1,8 +1,8 @@
 // Conformance spec for the real and in-memory servers of health check node ports.
 import { createServer } from 'node:net';
-import { MemoryHealthServers } from '../../actors/node/drivers/health/memory.ts';
-import { realHealthServers } from '../../actors/node/drivers/health/real.ts';
 import type { HealthServers } from '../../actors/node/ports/health-check.ts';
+import { MemoryHealthServers } from '../../drivers/health/memory.ts';
+import { realHealthServers } from '../../drivers/health/real.ts';
 import { selectSides } from '../support/sides.ts';
 
 interface HealthFixture {

@@ -2,9 +2,9 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { MemoryLevels } from '../../actors/node/drivers/pressure/memory.ts';
-import { realLevels } from '../../actors/node/drivers/pressure/real.ts';
 import type { ComputerLevels, Level } from '../../actors/node/ports/computer.ts';
+import { MemoryLevels } from '../../drivers/pressure/memory.ts';
+import { realLevels } from '../../drivers/pressure/real.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 
 interface Side {

@@ -3,11 +3,11 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Masquerade } from '../../actors/node/drivers/network/masquerade.ts';
-import { serviceTableName } from '../../actors/node/drivers/network/nftables/base-table.ts';
-import { RealPacketRules, removePacketRules } from '../../actors/node/drivers/network/nftables/real-rules.ts';
-import { NodeRules } from '../../actors/node/drivers/network/node-rules.ts';
-import type { Run } from '../../actors/node/drivers/network/real-routes.ts';
+import { Masquerade } from '../../drivers/network/masquerade.ts';
+import { serviceTableName } from '../../drivers/network/nftables/base-table.ts';
+import { RealPacketRules, removePacketRules } from '../../drivers/network/nftables/real-rules.ts';
+import { NodeRules } from '../../drivers/network/node-rules.ts';
+import type { Run } from '../../drivers/network/real-routes.ts';
 import {
   all,
   countByResponder,

@@ -2,10 +2,10 @@
 import { spawn } from 'node:child_process';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { type AddressInfo, createServer as createTcp, type Server, type Socket } from 'node:net';
-import { memoryRequests, type PodScript } from '../../actors/node/drivers/nats-proxy/memory.ts';
-import { realRequests } from '../../actors/node/drivers/nats-proxy/real.ts';
 import type { PodRequests } from '../../actors/node/ports/pod-requests.ts';
 import { findServer } from '../../daemon/nats-server/index.ts';
+import { memoryRequests, type PodScript } from '../../drivers/nats-proxy/memory.ts';
+import { realRequests } from '../../drivers/nats-proxy/real.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';

@@ -16,10 +16,10 @@ import {
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { mountsBelow } from '../../actors/node/drivers/runtime/mounts.ts';
-import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
-import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
 import { IN_MEMORY, type Payload, type Volumes } from '../../actors/node/ports/volumes.ts';
+import { mountsBelow } from '../../drivers/runtime/mounts.ts';
+import { MemoryVolumes } from '../../drivers/volumes/memory.ts';
+import { openVolumes, removeVolumes } from '../../drivers/volumes/real.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 
 interface Side {

@@ -2,7 +2,7 @@
 // changes and 1,000 Services. No request may fail when pods are replaced, and routing recovers when nftables is flushed
 // or an agent is killed.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { hasUnacceptedConnections } from '../../actors/node/drivers/network/real-pending-connections.ts';
+import { hasUnacceptedConnections } from '../../drivers/network/real-pending-connections.ts';
 import { gatewayOf } from '../../lab/machines/plan.ts';
 import { startHttpLoad } from '../support/http-load.ts';
 import { type SpecLab, SWITCH, startLab } from '../support/lab.ts';

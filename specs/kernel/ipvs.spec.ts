@@ -1,11 +1,11 @@
 // The IPVS proxy mode and its nftables table, on a kernel that supports both: routing, mode selection and cleanup.
 
-import { RealFirewall } from '../../actors/node/drivers/firewall/real.ts';
-import { IpvsKernel } from '../../actors/node/drivers/network/ipvs/kernel.ts';
-import { IpvsPacketRules } from '../../actors/node/drivers/network/ipvs/real-rules.ts';
-import { removePacketRules } from '../../actors/node/drivers/network/nftables/real-rules.ts';
-import { selectPacketRules } from '../../actors/node/drivers/network/packet-rules.ts';
-import type { Run } from '../../actors/node/drivers/network/real-routes.ts';
+import { RealFirewall } from '../../drivers/firewall/real.ts';
+import { IpvsKernel } from '../../drivers/network/ipvs/kernel.ts';
+import { IpvsPacketRules } from '../../drivers/network/ipvs/real-rules.ts';
+import { removePacketRules } from '../../drivers/network/nftables/real-rules.ts';
+import { selectPacketRules } from '../../drivers/network/packet-rules.ts';
+import type { Run } from '../../drivers/network/real-routes.ts';
 import { spansOf } from '../../schemas/address-spans.ts';
 import {
   all,

@@ -1,10 +1,10 @@
 // Volumes on a kernel with full storage support: an NFS server and client, project quotas and online resizing.
 import { mkdir, mkdtemp, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { mount, mountsBelow, unmount } from '../../actors/node/drivers/runtime/mounts.ts';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
 import { LOCAL_PATH, LOOP, type NodeVolume } from '../../actors/node/ports/storage.ts';
+import { mount, mountsBelow, unmount } from '../../drivers/runtime/mounts.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
+import { removeVolumes } from '../../drivers/volumes/real.ts';
 import { storageParts } from '../support/storage-process.ts';
 
 // Under emulation, each program takes about 0.1 s.

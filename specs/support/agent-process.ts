@@ -2,12 +2,12 @@
 // parent's IPC channel.
 import { join } from 'node:path';
 import { startAgent } from '../../actors/node/agent/agent.ts';
-import { openFiles } from '../../actors/node/drivers/files/real.ts';
-import { realProber } from '../../actors/node/drivers/probes/real.ts';
-import { podCgroups } from '../../actors/node/drivers/runtime/cgroups/pod-cgroups.ts';
-import { connectCri } from '../../actors/node/drivers/runtime/cri/cri.ts';
-import { openStorage } from '../../actors/node/drivers/storage/real.ts';
-import { openVolumes } from '../../actors/node/drivers/volumes/real.ts';
+import { openFiles } from '../../drivers/files/real.ts';
+import { realProber } from '../../drivers/probes/real.ts';
+import { podCgroups } from '../../drivers/runtime/cgroups/pod-cgroups.ts';
+import { connectCri } from '../../drivers/runtime/cri/cri.ts';
+import { openStorage } from '../../drivers/storage/real.ts';
+import { openVolumes } from '../../drivers/volumes/real.ts';
 import { memoryNetwork } from '../../messaging/memory/network.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import { systemRandom } from '../../messaging/system/random.ts';

@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { type Account, decode, encodeAccount, fromPublic, fromSeed } from '@nats-io/jwt';
 import { connect, credsAuthenticator, type NatsConnection } from '@nats-io/transport-node';
-import { IsolationProxy } from '../../actors/node/drivers/network/nats-isolation/proxy.ts';
-import type { Servers } from '../../actors/node/drivers/network/nats-isolation/upstream.ts';
 import { serveObjectPurges } from '../../daemon/signing/object-purges.ts';
+import { IsolationProxy } from '../../drivers/network/nats-isolation/proxy.ts';
+import type { Servers } from '../../drivers/network/nats-isolation/upstream.ts';
 import { applicationInbox, applicationPermissions } from '../../messaging/application-account.ts';
 import { connectNats, pushAccountClaims } from '../../messaging/nats/index.ts';
 import {

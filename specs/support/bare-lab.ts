@@ -1,7 +1,7 @@
 // Lab machines that run no cluster, for a spec that runs `troupe up` on them as a user does.
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
 import { markLabComplete } from '../../lab/machines/completeness.ts';
 import { createLab } from '../../lab/machines/creation.ts';
 import { serveImages } from '../../lab/machines/images.ts';

@@ -2,12 +2,12 @@
 // to the client all agree. Each difference is reported as a message.
 import { join } from 'node:path';
 import { LABEL } from '../../actors/node/agent/scope.ts';
-import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
-import { connectCri } from '../../actors/node/drivers/runtime/cri/cri.ts';
 import type { Runtime } from '../../actors/node/ports/runtime.ts';
 import { describePod } from '../../client/index.ts';
 import { isReady } from '../../daemon/ready.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
+import { containerdPaths } from '../../drivers/runtime/containerd/containerd-config.ts';
+import { connectCri } from '../../drivers/runtime/cri/cri.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode } from '../../schemas/errors.ts';

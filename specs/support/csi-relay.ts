@@ -2,8 +2,8 @@
 // of each completed call before the agent receives the response.
 import { join } from 'node:path';
 import { credentials, type Server, status } from '@grpc/grpc-js';
-import { csiServices } from '../../actors/node/drivers/storage/csi/driver.ts';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
+import { csiServices } from '../../drivers/storage/csi/driver.ts';
 import { type Message, type RpcHandlers, serve } from '../../examples/csi-loop/server.ts';
 
 export interface RelayOptions {

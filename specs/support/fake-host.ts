@@ -2,14 +2,11 @@
 // network, and records the messages that it receives.
 
 import { type AgentOptions, startAgent } from '../../actors/node/agent/agent.ts';
-import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';
-import {
-  SimulatedRuntime,
-  type SimulatedRuntimeOptions,
-} from '../../actors/node/drivers/simulated/runtime.ts';
-import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
-import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
 import type { Runtime } from '../../actors/node/ports/runtime.ts';
+import { MemoryFiles } from '../../drivers/files/memory.ts';
+import { SimulatedRuntime, type SimulatedRuntimeOptions } from '../../drivers/simulated/runtime.ts';
+import { MemoryStorage } from '../../drivers/storage/memory.ts';
+import { MemoryVolumes } from '../../drivers/volumes/memory.ts';
 import { decode, decodeReply, encode, respondError } from '../../messaging/envelope.ts';
 import type { MessageFate } from '../../messaging/memory/faults.ts';
 import { ManualClock } from '../../messaging/memory/manual-clock.ts';

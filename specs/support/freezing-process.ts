@@ -1,5 +1,5 @@
 // Freezes a cgroup, and sends itself a signal meanwhile. Its arguments end with: ROOT GROUP MAX_MS SIGNAL.
-import { whileFrozen } from '../../actors/node/drivers/runtime/cgroups/freezer.ts';
+import { whileFrozen } from '../../drivers/runtime/cgroups/freezer.ts';
 
 const [root, group, maxMs, signal] = process.argv.slice(-4);
 void whileFrozen(

@@ -3,8 +3,8 @@ import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import type { Duplex } from 'node:stream';
 import { type ClientOptions, WebSocket } from 'ws';
-import type { SimulatedProgram } from '../../actors/node/drivers/simulated/runtime-program.ts';
-import { SpdyConnection } from '../../actors/node/drivers/spdy/connection.ts';
+import type { SimulatedProgram } from '../../drivers/simulated/runtime-program.ts';
+import { SpdyConnection } from '../../drivers/spdy/connection.ts';
 import { type ClusterGateway, type SpecGateway, startSpecGateway } from './gateway.ts';
 import { EXEC_PROGRAMS } from './simulated-programs.ts';
 

@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
 import type { FaultTarget, Heal, WorldFault } from '../../lab/engine/world.ts';
 import { readFaults } from '../../lab/machines/faults.ts';
 import { labPaths } from '../../lab/machines/plan.ts';

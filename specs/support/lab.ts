@@ -3,11 +3,11 @@
 import { existsSync } from 'node:fs';
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import path from 'node:path';
-import { cgroupFolders } from '../../actors/node/drivers/runtime/cgroups/cgroups.ts';
-import { type ProgramResult, runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { type Client, clientOf } from '../../client/index.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
+import { cgroupFolders } from '../../drivers/runtime/cgroups/cgroups.ts';
+import { type ProgramResult, runProgram } from '../../drivers/runtime/programs.ts';
 import { readLab } from '../../lab/machines/lab.ts';
 import { type LabPlan, labPaths, namespaceOf, SWITCH, uplinkName } from '../../lab/machines/plan.ts';
 import { enterMachineCommand } from '../../lab/machines/power.ts';

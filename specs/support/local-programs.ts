@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { pipeline } from 'node:stream/promises';
-import type { SimulatedProgram } from '../../actors/node/drivers/simulated/runtime-program.ts';
+import type { SimulatedProgram } from '../../drivers/simulated/runtime-program.ts';
 
 const PROGRAMS = ['cat', 'chmod', 'chown', 'dd', 'env', 'mkdir', 'mv', 'rm', 'sh', 'stat', 'tar', 'test'];
 

@@ -2,10 +2,10 @@
 // several machines, or a machine and its replacement, use the same node name.
 import { type Agent, startAgent } from '../../actors/node/agent/agent.ts';
 import type { AgentOptions } from '../../actors/node/agent/agent-options.ts';
-import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';
-import { SimulatedRuntime } from '../../actors/node/drivers/simulated/runtime.ts';
-import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
-import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
+import { MemoryFiles } from '../../drivers/files/memory.ts';
+import { SimulatedRuntime } from '../../drivers/simulated/runtime.ts';
+import { MemoryStorage } from '../../drivers/storage/memory.ts';
+import { MemoryVolumes } from '../../drivers/volumes/memory.ts';
 import type { Clock, Random, World } from '../../messaging/ports.ts';
 
 /** The environment of the machines: a `KernelWorld` or a real cluster. */

@@ -1,7 +1,8 @@
 // Creates many Services that select the same pods, in a separate namespace, and checks the resulting nftables rules on
 // each node.
-import { serviceTableName } from '../../actors/node/drivers/network/nftables/base-table.ts';
+
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
+import { serviceTableName } from '../../drivers/network/nftables/base-table.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
 import { type EndpointSlice, SERVICE_NAME } from '../../schemas/service/endpoint-slice.ts';
 import type { SpecLab } from './lab.ts';

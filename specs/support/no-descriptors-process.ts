@@ -1,14 +1,14 @@
 // Calls the node's drivers after using up all file descriptors, and prints the outcomes. An uncaught error ends it.
 import { closeSync, openSync } from 'node:fs';
 import { Readable } from 'node:stream';
-import { ShareProcess } from '../../actors/node/drivers/files/real-share-process.ts';
-import { isPresent } from '../../actors/node/drivers/files/real-user-paths.ts';
-import { isOnThisNode } from '../../actors/node/drivers/network/api-relay.ts';
-import { containerdImport } from '../../actors/node/drivers/runtime/containerd/containerd-import.ts';
-import { reapStrayShims } from '../../actors/node/drivers/runtime/containerd/stray-shims.ts';
-import { isContainerd, shimTask } from '../../actors/node/drivers/runtime/processes.ts';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { runTool } from '../../actors/node/drivers/storage/real-snapshots/tool.ts';
+import { ShareProcess } from '../../drivers/files/real-share-process.ts';
+import { isPresent } from '../../drivers/files/real-user-paths.ts';
+import { isOnThisNode } from '../../drivers/network/api-relay.ts';
+import { containerdImport } from '../../drivers/runtime/containerd/containerd-import.ts';
+import { reapStrayShims } from '../../drivers/runtime/containerd/stray-shims.ts';
+import { isContainerd, shimTask } from '../../drivers/runtime/processes.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
+import { runTool } from '../../drivers/storage/real-snapshots/tool.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 
 const stopping = new AbortController();

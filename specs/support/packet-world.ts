@@ -3,13 +3,13 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { ipvsDeviceName } from '../../actors/node/drivers/network/ipvs/device.ts';
-import { IpvsPacketRules } from '../../actors/node/drivers/network/ipvs/real-rules.ts';
-import { RealPacketRules } from '../../actors/node/drivers/network/nftables/real-rules.ts';
-import type { Run } from '../../actors/node/drivers/network/real-routes.ts';
-import { MemoryPacketRules } from '../../actors/node/drivers/proxy/memory-rules.ts';
-import { type ProgramResult, runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { PacketRules } from '../../actors/node/ports/proxy.ts';
+import { ipvsDeviceName } from '../../drivers/network/ipvs/device.ts';
+import { IpvsPacketRules } from '../../drivers/network/ipvs/real-rules.ts';
+import { RealPacketRules } from '../../drivers/network/nftables/real-rules.ts';
+import type { Run } from '../../drivers/network/real-routes.ts';
+import { MemoryPacketRules } from '../../drivers/proxy/memory-rules.ts';
+import { type ProgramResult, runProgram } from '../../drivers/runtime/programs.ts';
 import { ManualClock, seededRandom } from '../../messaging/memory/index.ts';
 
 export const BRIDGE = 'troupe0123456ab';

@@ -14,13 +14,13 @@ import {
   ServerCredentials,
 } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
-import { realProber } from '../../actors/node/drivers/probes/real.ts';
-import { SimulatedRuntime } from '../../actors/node/drivers/simulated/runtime.ts';
+import type { Prober } from '../../actors/node/ports/prober.ts';
+import { realProber } from '../../drivers/probes/real.ts';
+import { SimulatedRuntime } from '../../drivers/simulated/runtime.ts';
 import type {
   SimulatedProbeRequest,
   SimulatedProbeResponse,
-} from '../../actors/node/drivers/simulated/runtime-images.ts';
-import type { Prober } from '../../actors/node/ports/prober.ts';
+} from '../../drivers/simulated/runtime-images.ts';
 import { seededRandom } from '../../messaging/memory/seeded-random.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 

@@ -1,8 +1,8 @@
 // The only machine of a cluster, with the pods of same-node.ts, which can be booted again. A boot has its own
 // namespaces and boot ID, and killing its first process is the power cut.
 import { mkdtemp, rm } from 'node:fs/promises';
-import { removeCgroup } from '../../actors/node/drivers/runtime/cgroups/cgroups.ts';
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
+import { removeCgroup } from '../../drivers/runtime/cgroups/cgroups.ts';
 import { type IsolatedMachine, MIRROR, startIsolatedMachine } from './isolated-machine.ts';
 import { type NodeAccess, startPods } from './same-node.ts';
 

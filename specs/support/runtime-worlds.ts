@@ -1,8 +1,8 @@
 // The two environments of the runtime's conformance spec. Both run the same few programs with the same command lines.
 
-import { SimulatedRuntime } from '../../actors/node/drivers/simulated/runtime.ts';
-import type { SimulatedRun } from '../../actors/node/drivers/simulated/runtime-images.ts';
 import type { Runtime } from '../../actors/node/ports/runtime.ts';
+import { SimulatedRuntime } from '../../drivers/simulated/runtime.ts';
+import type { SimulatedRun } from '../../drivers/simulated/runtime-images.ts';
 import { seededRandom } from '../../messaging/memory/seeded-random.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/clock.ts';

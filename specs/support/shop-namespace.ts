@@ -2,9 +2,9 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
 import { writeBackup } from '../../daemon/store/backup-file.ts';
 import type { Snapshot, StoredRecord } from '../../daemon/store/snapshot.ts';
+import { MemoryStorage } from '../../drivers/storage/memory.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { ALL_KINDS } from './kind-sets.ts';
 import { CLAIM, SnapshotWorld } from './snapshot-world.ts';

@@ -1,7 +1,7 @@
 // Simulated equivalents of the busybox commands that the stream specs run.
-import { simulatedError } from '../../actors/node/drivers/simulated/runtime-errors.ts';
-import type { SimulatedRun } from '../../actors/node/drivers/simulated/runtime-images.ts';
-import type { SimulatedProgram } from '../../actors/node/drivers/simulated/runtime-program.ts';
+import { simulatedError } from '../../drivers/simulated/runtime-errors.ts';
+import type { SimulatedRun } from '../../drivers/simulated/runtime-images.ts';
+import type { SimulatedProgram } from '../../drivers/simulated/runtime-program.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 
 const clock = systemClock();

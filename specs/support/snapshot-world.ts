@@ -1,8 +1,9 @@
 // A cluster on the manual clock whose simulated nodes share their snapshot repositories. It runs the StatefulSet `db`.
-import { shareRepositories } from '../../actors/node/drivers/storage/memory-snapshots.ts';
+
 import { snapshotFamilies } from '../../actors/volume/claim/snapshot-metrics.ts';
 import type { Io } from '../../cli/io.ts';
 import { run } from '../../cli/run.ts';
+import { shareRepositories } from '../../drivers/storage/memory-snapshots.ts';
 import { type SimulatedNode, startSimulatedNode } from '../../library/simulated-node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { PROVISIONER } from './fake-storage.ts';

@@ -7,11 +7,11 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { AGENT_LIMITS } from '../../actors/node/agent/limits.ts';
 import { Attachments } from '../../actors/node/agent/storage/attachments.ts';
-import { openFiles } from '../../actors/node/drivers/files/real.ts';
-import { openStorage } from '../../actors/node/drivers/storage/real.ts';
-import { openVolumes } from '../../actors/node/drivers/volumes/real.ts';
 import type { Files } from '../../actors/node/ports/computer.ts';
 import type { NodeVolume } from '../../actors/node/ports/storage.ts';
+import { openFiles } from '../../drivers/files/real.ts';
+import { openStorage } from '../../drivers/storage/real.ts';
+import { openVolumes } from '../../drivers/volumes/real.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 
 const PROGRAMS = ['mkfs.ext4', 'fallocate', 'losetup', 'e2fsck', 'mount', 'umount'];

@@ -5,13 +5,13 @@ import { once } from 'node:events';
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { mountsBelow } from '../../actors/node/drivers/runtime/mounts.ts';
-import { processPolling } from '../../actors/node/drivers/runtime/processes.ts';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { openStorage } from '../../actors/node/drivers/storage/real.ts';
-import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
 import type { NodeVolume, Storage } from '../../actors/node/ports/storage.ts';
 import type { Volumes } from '../../actors/node/ports/volumes.ts';
+import { mountsBelow } from '../../drivers/runtime/mounts.ts';
+import { processPolling } from '../../drivers/runtime/processes.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
+import { openStorage } from '../../drivers/storage/real.ts';
+import { openVolumes, removeVolumes } from '../../drivers/volumes/real.ts';
 import { poll } from '../../messaging/retry.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 

@@ -1,8 +1,8 @@
 // The volumes of a pod below a read-only mount of the node. The mount is in the namespace of another process.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { withReadOnlySources } from '../../actors/node/drivers/runtime/read-only-sources.ts';
 import type { ContainerConfig, Runtime, SandboxConfig } from '../../actors/node/ports/runtime.ts';
+import { withReadOnlySources } from '../../drivers/runtime/read-only-sources.ts';
 
 const MOUNT = `mount -t tmpfs node /mnt; cd /mnt; mkdir -p own/folder site; touch own/file; ln -s site link
   mount --bind -o ro own site; echo mounted; exec cat`;

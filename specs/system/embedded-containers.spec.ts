@@ -3,9 +3,9 @@ import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readdir, readFile, rename, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { persistentVolumes } from '../../actors/node/agent/real/real-removal.ts';
 import { MAX_LOG_BYTES } from '../../daemon/supervision/log-rotation.ts';
 import { serverProcesses } from '../../daemon/supervision/roles.ts';
+import { persistentVolumes } from '../../drivers/computer/real-removal.ts';
 import { type Cluster, type ClusterOptions, startCluster } from '../../index.ts';
 import { busybox, containerPids, leftovers, startMirror, troupe, until } from '../support/real-cluster.ts';
 

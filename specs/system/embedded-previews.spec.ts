@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp } from 'node:fs/promises';
-import { persistentVolumes } from '../../actors/node/agent/real/real-removal.ts';
+import { persistentVolumes } from '../../drivers/computer/real-removal.ts';
 import { leftovers, startMirror, troupe, until } from '../support/real-cluster.ts';
 
 let mirror: Awaited<ReturnType<typeof startMirror>>;

@@ -3,9 +3,9 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { deletedFileBytes } from '../../actors/node/drivers/pressure/real-deleted-files.ts';
-import { mount, unmountAll } from '../../actors/node/drivers/runtime/mounts.ts';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { deletedFileBytes } from '../../drivers/pressure/real-deleted-files.ts';
+import { mount, unmountAll } from '../../drivers/runtime/mounts.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
 
 const MIB = 2 ** 20;
 /** `make` writes a shell of 4 MiB, and `hold` starts a process that inherits the open files. */

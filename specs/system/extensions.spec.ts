@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { WebSocketServer } from 'ws';
-import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
+import { readComputerInfo } from '../../drivers/computer/real-computer.ts';
 import {
   apiService,
   type ExtensionServer,

@@ -2,9 +2,9 @@
 // there is space, and `down` empties the disk. `down` must find the cluster's name without a flag.
 import { rm, statfs } from 'node:fs/promises';
 import path from 'node:path';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { connectWithContext } from '../../daemon/connect.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { clock, codeOf } from '../conformance/worlds.ts';
 import { troupe, until } from '../support/real-cluster.ts';

@@ -10,7 +10,7 @@ import {
   sharedMounts,
   unmount,
   unmountAll,
-} from '../../actors/node/drivers/runtime/mounts.ts';
+} from '../../drivers/runtime/mounts.ts';
 
 const source = `hidden${process.pid}`;
 let top: string;

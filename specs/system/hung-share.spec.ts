@@ -1,12 +1,12 @@
 // The real volume adapters on a FUSE share that hangs. Nothing runs beside it, since the whole machine sees the mount.
 import { mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
-import { checkAnswers, findHungShares, SHARE_LIMITS } from '../../actors/node/drivers/files/real-shares.ts';
-import { mount, mountsBelow, unmountAll } from '../../actors/node/drivers/runtime/mounts.ts';
-import { allProcesses, commandLine } from '../../actors/node/drivers/runtime/processes.ts';
-import { openStorage } from '../../actors/node/drivers/storage/real.ts';
-import { openVolumes } from '../../actors/node/drivers/volumes/real.ts';
 import { type InternalStorage, LOCAL_PATH, LOOP, type NodeVolume } from '../../actors/node/ports/storage.ts';
 import type { Volumes } from '../../actors/node/ports/volumes.ts';
+import { checkAnswers, findHungShares, SHARE_LIMITS } from '../../drivers/files/real-shares.ts';
+import { mount, mountsBelow, unmountAll } from '../../drivers/runtime/mounts.ts';
+import { allProcesses, commandLine } from '../../drivers/runtime/processes.ts';
+import { openStorage } from '../../drivers/storage/real.ts';
+import { openVolumes } from '../../drivers/volumes/real.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 import { injectLimits } from '../support/limits.ts';
 import { until } from '../support/real-cluster.ts';

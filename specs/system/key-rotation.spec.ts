@@ -2,12 +2,12 @@
 // that holds the keys, and a joined node. Two clients write throughout. Containers are simulated.
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { readSeeds } from '../../daemon/nats-server/index.ts';
 import { splitCertificates } from '../../daemon/nats-server/pem.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
 import { roleProcesses } from '../../daemon/supervision/roles.ts';
+import { readComputerInfo } from '../../drivers/computer/real-computer.ts';
 import {
   adminLogin,
   createDurableConsumer,

@@ -3,7 +3,7 @@
 import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { loopDevices } from '../../actors/node/drivers/storage/real-images.ts';
+import { loopDevices } from '../../drivers/storage/real-images.ts';
 import { controlDisk, type Disk, type DiskAction } from '../../lab/machines/disk-control.ts';
 import {
   createNodeDisk,

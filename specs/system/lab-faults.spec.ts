@@ -2,8 +2,8 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
-import { whileFrozen } from '../../actors/node/drivers/runtime/cgroups/freezer.ts';
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
+import { whileFrozen } from '../../drivers/runtime/cgroups/freezer.ts';
 import { readFaults } from '../../lab/machines/faults.ts';
 import { machineStates } from '../../lab/machines/lab.ts';
 import { labPaths } from '../../lab/machines/plan.ts';

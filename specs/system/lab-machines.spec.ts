@@ -2,7 +2,7 @@
 // partitioned, paused, killed and restarted. `lab down` must leave nothing behind, even after an interrupted `lab up`.
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
 import { labPaths, namespaceOf } from '../../lab/machines/plan.ts';
 import { initPidOf } from '../../lab/machines/power.ts';
 import { listNetworkNamespaces } from '../../lab/machines/tools.ts';

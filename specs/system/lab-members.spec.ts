@@ -3,8 +3,8 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
-import { dnsProcesses } from '../../actors/node/agent/real/dns-process.ts';
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
+import { dnsProcesses } from '../../drivers/computer/dns-process.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
 import type { Node } from '../../schemas/node.ts';
 import { OLDEST_PEER } from '../../schemas/version.ts';

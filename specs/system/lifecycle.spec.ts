@@ -1,10 +1,10 @@
 // Starting, stopping and erasing clusters in directories that also hold the user's files.
 import * as fs from 'node:fs';
 import { join } from 'node:path';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { startNatsServer } from '../../daemon/nats-server/index.ts';
 import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { roleProcesses } from '../../daemon/supervision/roles.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
 import { addProgram } from '../support/image-programs.ts';
 import { waitLimit } from '../support/load.ts';
 import { busybox, leftovers, startRealCluster, troupe, until } from '../support/real-cluster.ts';

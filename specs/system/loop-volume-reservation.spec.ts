@@ -3,18 +3,18 @@
 import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { mount, unmount } from '../../actors/node/drivers/runtime/mounts.ts';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { openStorage } from '../../actors/node/drivers/storage/real.ts';
+import { LOCAL_PATH, LOOP, type NodeVolume, type Storage } from '../../actors/node/ports/storage.ts';
+import type { Volumes } from '../../actors/node/ports/volumes.ts';
+import { mount, unmount } from '../../drivers/runtime/mounts.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
+import { openStorage } from '../../drivers/storage/real.ts';
 import {
   attachImage,
   detachImage,
   detachLoopDevicesBelow,
   loopDevices,
-} from '../../actors/node/drivers/storage/real-images.ts';
-import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
-import { LOCAL_PATH, LOOP, type NodeVolume, type Storage } from '../../actors/node/ports/storage.ts';
-import type { Volumes } from '../../actors/node/ports/volumes.ts';
+} from '../../drivers/storage/real-images.ts';
+import { openVolumes, removeVolumes } from '../../drivers/volumes/real.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 
 const MIB = 2 ** 20;

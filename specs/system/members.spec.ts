@@ -10,13 +10,13 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { readMembership } from '../../daemon/members/list.ts';
 import { credentialsFor } from '../../daemon/members/list-store.ts';
 import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { withConnection } from '../../daemon/store/maintenance.ts';
 import { roleProcesses, serverProcesses } from '../../daemon/supervision/roles.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';

@@ -4,9 +4,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
-import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
 import { newAuthority } from '../../daemon/nats-server/certificate.ts';
 import { issueTrust, type NatsCluster, readSeeds, startNatsCluster } from '../../daemon/nats-server/index.ts';
+import { readComputerInfo } from '../../drivers/computer/real-computer.ts';
 import { connectNats, type NatsWorld, pushAccountClaims } from '../../messaging/nats/index.ts';
 import {
   buildTrustConfig,

@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { join } from 'node:path';
 import { connect, credsAuthenticator, type NatsConnection } from '@nats-io/transport-node';
-import { RealNatsRelay } from '../../actors/node/drivers/network/nats-relay.ts';
+import { RealNatsRelay } from '../../drivers/network/nats-relay.ts';
 import { ONE_AT_A_TIME, startResponders } from '../support/nats-programs/responders.ts';
 import { type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 

@@ -3,7 +3,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
+import { readComputerInfo } from '../../drivers/computer/real-computer.ts';
 import { type Client, startCluster } from '../../index.ts';
 import { decodeReply } from '../../messaging/envelope.ts';
 import { connectNats } from '../../messaging/nats/index.ts';

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { pauseProgram } from '../../actors/node/drivers/runtime/containerd/pause-program.ts';
+import { pauseProgram } from '../../drivers/runtime/containerd/pause-program.ts';
 import { computerArchitecture } from '../../lab/registry/image.ts';
 
 /** SIGCHLD in the mask of ignored signals that /proc/PID/status shows. */

@@ -1,5 +1,5 @@
 // The machine-wide lock under which nodes on one machine allocate their pod CIDRs.
-import { acquirePodCidrLock } from '../../actors/node/drivers/network/pod-cidr-lock.ts';
+import { acquirePodCidrLock } from '../../drivers/network/pod-cidr-lock.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 
 const shared = { clock: systemClock(), trace: silentTrace, name: `troupe-turn-spec-${process.pid}` };

@@ -1,9 +1,9 @@
 // The bridge and CNI configuration of a real node use the node's pod CIDR, also after it changes.
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { bridgeName, cniConfDir } from '../../actors/node/drivers/network/cni.ts';
-import { RealPodNetwork, removePodNetwork } from '../../actors/node/drivers/network/real-network.ts';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { bridgeName, cniConfDir } from '../../drivers/network/cni.ts';
+import { RealPodNetwork, removePodNetwork } from '../../drivers/network/real-network.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
 
 test('after a pod CIDR change only the new range is used, and the bridge keeps its MAC address when a pod attaches', async () => {
   const directory = await mkdtemp('/tmp/troupe-network-');

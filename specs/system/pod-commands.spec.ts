@@ -12,10 +12,10 @@ import {
 } from 'node:fs';
 import { PassThrough } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { realNodePaths } from '../../actors/node/agent/real/real-paths.ts';
-import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
 import { importArchive } from '../../client/images/import.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
+import { realNodePaths } from '../../drivers/computer/real-paths.ts';
+import { containerdPaths } from '../../drivers/runtime/containerd/containerd-config.ts';
 import type { Cluster } from '../../index.ts';
 import { buildImage, digestOf, type Image } from '../../lab/registry/image.ts';
 import { buildBusybox } from '../../lab/registry/images.ts';

@@ -6,9 +6,9 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { waitUntilAccepted } from '../../actors/node/agent/network/proxy/pending-connections.ts';
-import { ipamDir } from '../../actors/node/drivers/network/cni.ts';
-import { realPendingConnections } from '../../actors/node/drivers/network/real-pending-connections.ts';
-import { rejectReleasedAddresses } from '../../actors/node/drivers/network/released-addresses.ts';
+import { ipamDir } from '../../drivers/network/cni.ts';
+import { realPendingConnections } from '../../drivers/network/real-pending-connections.ts';
+import { rejectReleasedAddresses } from '../../drivers/network/released-addresses.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { clock } from '../conformance/worlds.ts';
 import {

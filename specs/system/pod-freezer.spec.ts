@@ -3,9 +3,9 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { CGROUP_ROOT, isCgroupV2 } from '../../actors/node/drivers/runtime/cgroups/cgroups.ts';
-import { thawPods, whileFrozen } from '../../actors/node/drivers/runtime/cgroups/freezer.ts';
-import { commandLine, withDescendants } from '../../actors/node/drivers/runtime/processes.ts';
+import { CGROUP_ROOT, isCgroupV2 } from '../../drivers/runtime/cgroups/cgroups.ts';
+import { thawPods, whileFrozen } from '../../drivers/runtime/cgroups/freezer.ts';
+import { commandLine, withDescendants } from '../../drivers/runtime/processes.ts';
 
 jest.setTimeout(60_000);
 const PARENT = `/troupe-freezer-${process.pid}`;

@@ -1,6 +1,6 @@
 // Pods on a machine whose /sys/fs/cgroup is read-only, as systemd mounts it with cgroup v1. With cgroup v2 the mounts
 // stay as they are. The tests depend on their order.
-import { hideUnifiedCgroups } from '../../actors/node/drivers/runtime/cgroups/hybrid-cgroups.ts';
+import { hideUnifiedCgroups } from '../../drivers/runtime/cgroups/hybrid-cgroups.ts';
 import { OCI_RUNTIMES } from '../support/containerd-2.ts';
 import { type IsolatedMachine, MIRROR, startIsolatedMachine } from '../support/isolated-machine.ts';
 import { busybox } from '../support/real-cluster.ts';

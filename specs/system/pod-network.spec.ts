@@ -2,7 +2,7 @@
 // and the CLI.
 import { get } from 'node:http';
 import { hostname } from 'node:os';
-import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
+import { readComputerInfo } from '../../drivers/computer/real-computer.ts';
 import { waitLimit } from '../support/load.ts';
 import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 

@@ -1,9 +1,9 @@
 // Requests and limits on a real containerd: cgroup settings, OOM kills, usage metrics and ephemeral storage.
 import { readFile } from 'node:fs/promises';
 import path from 'node:path';
-import { cgroupFolders, isCgroupV2 } from '../../actors/node/drivers/runtime/cgroups/cgroups.ts';
-import { podCgroups } from '../../actors/node/drivers/runtime/cgroups/pod-cgroups.ts';
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
+import { cgroupFolders, isCgroupV2 } from '../../drivers/runtime/cgroups/cgroups.ts';
+import { podCgroups } from '../../drivers/runtime/cgroups/pod-cgroups.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { bytesOf, cpuMillis } from '../../schemas/quantity.ts';

@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
-import { parseRegistries } from '../../actors/node/drivers/runtime/containerd/registries-file.ts';
-import { hostsFiles, writeHostsFiles } from '../../actors/node/drivers/runtime/containerd/registry-hosts.ts';
 import { newAuthority, newServerCertificate } from '../../daemon/nats-server/certificate.ts';
+import { containerdPaths } from '../../drivers/runtime/containerd/containerd-config.ts';
+import { parseRegistries } from '../../drivers/runtime/containerd/registries-file.ts';
+import { hostsFiles, writeHostsFiles } from '../../drivers/runtime/containerd/registry-hosts.ts';
 import { type RealRuntime, startRealRuntime } from '../support/real-runtime.ts';
 
 jest.setTimeout(60_000);

@@ -1,8 +1,8 @@
 // What remains of a command in its container and in containerd's shim, after its client or its agent has gone.
 import fs, { readdirSync, readlinkSync, writeFileSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
-import { CGROUP_ROOT, isCgroupV2 } from '../../actors/node/drivers/runtime/cgroups/cgroups.ts';
-import { connectCri } from '../../actors/node/drivers/runtime/cri/cri.ts';
+import { CGROUP_ROOT, isCgroupV2 } from '../../drivers/runtime/cgroups/cgroups.ts';
+import { connectCri } from '../../drivers/runtime/cri/cri.ts';
 import { retry } from '../../messaging/retry.ts';
 import { statOf } from '../../messaging/system/process-state.ts';
 import { until } from '../support/real-cluster.ts';

@@ -3,22 +3,17 @@
 import { spawn } from 'node:child_process';
 import { mkdir, readdir, readFile, readlink, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { removeCgroup } from '../../actors/node/drivers/runtime/cgroups/cgroups.ts';
-import { startContainerd } from '../../actors/node/drivers/runtime/containerd/containerd.ts';
-import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
-import { hungContainerd } from '../../actors/node/drivers/runtime/containerd/containerd-removal.ts';
-import { withLostSandboxRecovery } from '../../actors/node/drivers/runtime/containerd/lost-sandboxes.ts';
-import { watchMissedExits } from '../../actors/node/drivers/runtime/containerd/missed-exits.ts';
-import { reapStrayShims } from '../../actors/node/drivers/runtime/containerd/stray-shims.ts';
-import { withSyncedLayers } from '../../actors/node/drivers/runtime/containerd/synced-layers.ts';
-import {
-  commandLine,
-  findContainerd,
-  processPolling,
-  shimsOf,
-} from '../../actors/node/drivers/runtime/processes.ts';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { SandboxConfig } from '../../actors/node/ports/runtime.ts';
+import { removeCgroup } from '../../drivers/runtime/cgroups/cgroups.ts';
+import { startContainerd } from '../../drivers/runtime/containerd/containerd.ts';
+import { containerdPaths } from '../../drivers/runtime/containerd/containerd-config.ts';
+import { hungContainerd } from '../../drivers/runtime/containerd/containerd-removal.ts';
+import { withLostSandboxRecovery } from '../../drivers/runtime/containerd/lost-sandboxes.ts';
+import { watchMissedExits } from '../../drivers/runtime/containerd/missed-exits.ts';
+import { reapStrayShims } from '../../drivers/runtime/containerd/stray-shims.ts';
+import { withSyncedLayers } from '../../drivers/runtime/containerd/synced-layers.ts';
+import { commandLine, findContainerd, processPolling, shimsOf } from '../../drivers/runtime/processes.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
 import { silentTrace } from '../../index.ts';
 import { poll } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/clock.ts';

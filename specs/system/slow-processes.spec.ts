@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from '@nats-io/transport-node';
-import { startContainerd } from '../../actors/node/drivers/runtime/containerd/containerd.ts';
+import { startContainerd } from '../../drivers/runtime/containerd/containerd.ts';
 import { StoreProbe } from '../../messaging/nats-server/store-probe.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/index.ts';

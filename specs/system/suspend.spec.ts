@@ -2,7 +2,6 @@
 import { X509Certificate } from 'node:crypto';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { parse } from 'yaml';
-import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
 import { openGateway } from '../../daemon/gateway/open.ts';
 import { MemberSupervision } from '../../daemon/members/supervision.ts';
 import {
@@ -13,6 +12,7 @@ import {
   writePlan,
 } from '../../daemon/state/state-directory.ts';
 import { SupervisedNatsServer } from '../../daemon/supervision/supervised-process.ts';
+import { readComputerInfo } from '../../drivers/computer/real-computer.ts';
 import { startCluster } from '../../index.ts';
 import { serverPaths } from '../../messaging/nats-server/configuration.ts';
 import type { Clock } from '../../messaging/ports.ts';

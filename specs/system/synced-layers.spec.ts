@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import {
   containerdPaths,
   DEFAULT_SANDBOX_IMAGE,
-} from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
-import { withSyncedLayers } from '../../actors/node/drivers/runtime/containerd/synced-layers.ts';
-import { mount, unmount } from '../../actors/node/drivers/runtime/mounts.ts';
+} from '../../drivers/runtime/containerd/containerd-config.ts';
+import { withSyncedLayers } from '../../drivers/runtime/containerd/synced-layers.ts';
+import { mount, unmount } from '../../drivers/runtime/mounts.ts';
 import { silentTrace } from '../../index.ts';
 import { digestOf } from '../../lab/registry/image.ts';
 import { waitLimit } from '../support/load.ts';

@@ -1,7 +1,7 @@
 // The copy of a live volume, on real files. It needs root for its mount namespace.
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { DirectoryCopy } from '../../actors/node/drivers/storage/real-snapshots/copy.ts';
-import { checkApparentSize } from '../../actors/node/drivers/storage/real-snapshots/snapshots.ts';
+import { DirectoryCopy } from '../../drivers/storage/real-snapshots/copy.ts';
+import { checkApparentSize } from '../../drivers/storage/real-snapshots/snapshots.ts';
 import { shell } from '../support/restic.ts';
 
 const { signal } = new AbortController();

@@ -13,14 +13,10 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import {
-  createCopyFolder,
-  removeWorkFolders,
-  workOf,
-} from '../../actors/node/drivers/storage/real-locations.ts';
-import { COPY_LIMITS, DirectoryCopy } from '../../actors/node/drivers/storage/real-snapshots/copy.ts';
 import { LOCAL_PATH, type PausePods } from '../../actors/node/ports/storage.ts';
 import { expiredOf } from '../../actors/volume/claim/snapshot-retention.ts';
+import { createCopyFolder, removeWorkFolders, workOf } from '../../drivers/storage/real-locations.ts';
+import { COPY_LIMITS, DirectoryCopy } from '../../drivers/storage/real-snapshots/copy.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { freePort } from '../../messaging/nats-server/process.ts';
 import { condaProgram } from '../support/conda-programs.ts';

@@ -25,8 +25,9 @@ const LAYERS = [
   'actors/volume',
   'actors/pod',
   'actors/node/ports',
-  'actors/node/drivers',
+  'drivers',
   'actors/node/agent',
+  'drivers/computer',
   'actors/node',
   'actors/service',
   'actors/workload',
@@ -56,7 +57,7 @@ const OF_CLUSTER = new RegExp(
   [
     '^actors/(host\\.ts|(access|admission|volume|pod|node|service|workload)/)',
     '^actors/cluster/(namespace|configuration|api-service|joining)',
-    '^(gateway|daemon|dashboard|lab|cli)/',
+    '^(drivers|gateway|daemon|dashboard|lab|cli)/',
     '^library/(cluster|connect)\\.ts',
     '^schemas/((built-in-)?kinds\\.ts|(autoscaler|diagnosis|extension|flow-control|pod|service|volume|workload)/)',
   ].join('|'),
@@ -107,21 +108,21 @@ const ADAPTERS = [
   'client/copy/',
   'client/forward/',
   'client/images/',
-  'actors/node/drivers/runtime/',
-  'actors/node/drivers/network/',
-  'actors/node/drivers/files/real',
-  'actors/node/drivers/volumes/real',
-  'actors/node/drivers/storage/real',
-  'actors/node/drivers/storage/disk-space.ts',
-  'actors/node/drivers/storage/csi/',
-  'actors/node/drivers/probes/real',
-  'actors/node/drivers/nats-proxy/real',
-  'actors/node/drivers/disk/real',
-  'actors/node/drivers/dns/real',
-  'actors/node/drivers/health/real',
-  'actors/node/drivers/metrics/real',
-  'actors/node/drivers/pressure/real',
-  'actors/node/agent/real/',
+  'drivers/runtime/',
+  'drivers/network/',
+  'drivers/files/real',
+  'drivers/volumes/real',
+  'drivers/storage/real',
+  'drivers/storage/disk-space.ts',
+  'drivers/storage/csi/',
+  'drivers/probes/real',
+  'drivers/nats-proxy/real',
+  'drivers/disk/real',
+  'drivers/dns/real',
+  'drivers/health/real',
+  'drivers/metrics/real',
+  'drivers/pressure/real',
+  'drivers/computer/',
   'lab/explore/types/',
   'lab/reports/files.ts',
   'lab/explore/samples-file.ts',
@@ -164,7 +165,7 @@ const MESSAGE_READERS = [
   'messaging/nats/',
   'daemon/members/replica-guard.ts',
   // Container runtimes and system tools
-  'actors/node/drivers/',
+  'drivers/',
   'cli/docker/start.ts',
   'client/command-output.ts',
   'cli/docker/engine.ts',
@@ -181,7 +182,7 @@ const MESSAGE_READERS = [
 ];
 
 /** Folders that may import gRPC. */
-const GRPC = ['actors/node/drivers/runtime/', 'actors/node/drivers/storage/csi/', 'examples/'];
+const GRPC = ['drivers/runtime/', 'drivers/storage/csi/', 'examples/'];
 
 /** What may print to the console. */
 const PRINTERS = [
@@ -247,9 +248,9 @@ const USED_BY_SPECS = [
   'actors/fact-messages.ts',
   'actors/messages.ts',
   'schemas/docs.ts',
-  'actors/node/drivers/disk/memory.ts',
-  'actors/node/drivers/health/memory.ts',
-  'actors/node/drivers/pressure/memory.ts',
+  'drivers/disk/memory.ts',
+  'drivers/health/memory.ts',
+  'drivers/pressure/memory.ts',
 ];
 
 /** Programs that a spec or an npm script starts as a process, and the setup of Jest. */
@@ -341,10 +342,13 @@ test('a folder imports only from itself and earlier layers', () => {
   expect(checks.layerViolations(sources, LAYERS)).toEqual([]);
 });
 
-test.each(['actors', 'cli'])('the files of %s/ have no import cycle, not even through types', (folder) => {
-  expect(sourcesIn(folder)).not.toHaveLength(0);
-  expect(checks.importCycles(sourcesIn(folder))).toEqual([]);
-});
+test.each(['actors', 'drivers', 'cli'])(
+  'the files of %s/ have no import cycle, not even through types',
+  (folder) => {
+    expect(sourcesIn(folder)).not.toHaveLength(0);
+    expect(checks.importCycles(sourcesIn(folder))).toEqual([]);
+  },
+);
 
 test.each(KERNEL)('%s has a map and one interface, and its subfolders form no cycle', (folder) => {
   expect(read(`${folder}/README.md`).split('\n').length).toBeLessThanOrEqual(60);

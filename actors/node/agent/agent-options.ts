@@ -1,9 +1,10 @@
 // The options of an agent: its ports to the computer and the cluster, the computer's capacity, and limits. Each
 // optional field documents its default.
+
+import type { AnnouncedAddresses } from '../../../drivers/network/announced-addresses.ts';
+import type { PodRoutes } from '../../../drivers/network/routes.ts';
 import type { World } from '../../../messaging/ports.ts';
 import type { Taint } from '../../../schemas/pod/affinity.ts';
-import type { AnnouncedAddresses } from '../drivers/network/announced-addresses.ts';
-import type { PodRoutes } from '../drivers/network/routes.ts';
 import type { Cgroups, ComputerLevels, DiskUsage, Files } from '../ports/computer.ts';
 import type { DnsSockets } from '../ports/dns-sockets.ts';
 import type { Firewall } from '../ports/firewall.ts';

@@ -1,5 +1,6 @@
 // Resolves NetworkPolicies into the addresses and port numbers that the pods of one node may use.
 
+import { gatewayAddress } from '../../../drivers/network/gateway.ts';
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { blockSpans, includes, merged, spansOf, without } from '../../../schemas/address-spans.ts';
 import type { PolicyPeer, PolicyPort } from '../../../schemas/network-policy.ts';
@@ -17,7 +18,6 @@ import type {
 import type { LabelSelector } from '../../../schemas/references.ts';
 import { matches, selectorOf } from '../../../schemas/selector.ts';
 import { entriesIn, sortedEntriesIn } from '../../admission/namespaced.ts';
-import { gatewayAddress } from '../../node/drivers/network/gateway.ts';
 import { summarize } from '../../resources/index.ts';
 import type { View, ViewEntry } from '../../runtime/index.ts';
 

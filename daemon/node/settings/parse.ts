@@ -1,7 +1,7 @@
 // Turns node settings, from flags or from the option of `startCluster`, into what up.json stores.
 import { resolve } from 'node:path';
 import { thresholdProblem } from '../../../actors/node/agent/images/thresholds.ts';
-import type { NodeConfig } from '../../../actors/node/agent/real/node-config.ts';
+import type { NodeConfig } from '../../../drivers/computer/node-config.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { fields, must, ofType, type Rule, text } from '../../../schemas/options.ts';
 import type { NodeSettings } from './node-settings.ts';

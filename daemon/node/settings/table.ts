@@ -2,15 +2,15 @@
 // as in kubelet, kube-proxy and k3s.
 import { parseEvictionThresholds } from '../../../actors/node/agent/eviction/thresholds.ts';
 import { IMAGE_THRESHOLDS } from '../../../actors/node/agent/images/thresholds.ts';
-import type { NodeConfig } from '../../../actors/node/agent/real/node-config.ts';
-import { storedThresholds } from '../../../actors/node/agent/real/node-defaults.ts';
-import { MAX_PODS, nodeIpProblem } from '../../../actors/node/agent/real/real-computer.ts';
 import { parseReserved, sumReserved } from '../../../actors/node/agent/resources/reserved.ts';
-import { SCHEDULERS } from '../../../actors/node/drivers/network/ipvs/virtual-services.ts';
-import { PROXY_MODES } from '../../../actors/node/drivers/network/packet-rules.ts';
-import { readConfigAdditions } from '../../../actors/node/drivers/runtime/containerd/config-additions.ts';
-import { readRegistriesFile } from '../../../actors/node/drivers/runtime/containerd/registries-file.ts';
-import { hostsFiles } from '../../../actors/node/drivers/runtime/containerd/registry-hosts.ts';
+import type { NodeConfig } from '../../../drivers/computer/node-config.ts';
+import { storedThresholds } from '../../../drivers/computer/node-defaults.ts';
+import { MAX_PODS, nodeIpProblem } from '../../../drivers/computer/real-computer.ts';
+import { SCHEDULERS } from '../../../drivers/network/ipvs/virtual-services.ts';
+import { PROXY_MODES } from '../../../drivers/network/packet-rules.ts';
+import { readConfigAdditions } from '../../../drivers/runtime/containerd/config-additions.ts';
+import { readRegistriesFile } from '../../../drivers/runtime/containerd/registries-file.ts';
+import { hostsFiles } from '../../../drivers/runtime/containerd/registry-hosts.ts';
 import { KUBELET_PORT } from '../../../schemas/node.ts';
 import { parseDuration } from '../../../schemas/time.ts';
 import type { NodeSettings } from './node-settings.ts';

@@ -2,10 +2,10 @@
 // takes no lock to read, so a restore also works from a full or read-only repository.
 import { writeFileSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
-import type { ProgramResult } from '../../../actors/node/drivers/runtime/programs.ts';
-import { Restic } from '../../../actors/node/drivers/storage/real-snapshots/restic.ts';
-import { outputOf } from '../../../actors/node/drivers/storage/real-snapshots/tool.ts';
 import { VolumeProblem } from '../../../actors/node/ports/volumes.ts';
+import type { ProgramResult } from '../../../drivers/runtime/programs.ts';
+import { Restic } from '../../../drivers/storage/real-snapshots/restic.ts';
+import { outputOf } from '../../../drivers/storage/real-snapshots/tool.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Transfer } from '../saved-stream.ts';
 import { type BackupLabels, backupsIn, type StoredBackup, shortId, tagsOf } from './catalogue.ts';

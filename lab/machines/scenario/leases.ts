@@ -1,7 +1,7 @@
 // The faults that are leased on a lab's machines. Leases may overlap, so each change reconciles the machines with all
 // of them, and with the faults of commands.
 
-import { processPolling, signalProcess } from '../../../actors/node/drivers/runtime/processes.ts';
+import { processPolling, signalProcess } from '../../../drivers/runtime/processes.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { linear, poll, retry } from '../../../messaging/retry.ts';
 import { isRunning } from '../../../messaging/system/process-state.ts';

@@ -3,11 +3,11 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { LABEL } from '../../../actors/node/agent/scope.ts';
-import { gatewayAddress } from '../../../actors/node/drivers/network/gateway.ts';
 import { KERNEL_LIMITS } from '../../../actors/resources/index.ts';
 import { preferredHost, View } from '../../../actors/runtime/index.ts';
 import { Client } from '../../../client/index.ts';
 import { type ConnectedWorld, connectWithContext } from '../../../daemon/connect.ts';
+import { gatewayAddress } from '../../../drivers/network/gateway.ts';
 import { idOfKey, shardOf } from '../../../messaging/identity.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';

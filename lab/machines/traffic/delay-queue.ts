@@ -7,7 +7,7 @@ import {
   processPolling,
   signalProcess,
   systemPath,
-} from '../../../actors/node/drivers/runtime/processes.ts';
+} from '../../../drivers/runtime/processes.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { poll } from '../../../messaging/retry.ts';
 import { isRunning } from '../../../messaging/system/process-state.ts';

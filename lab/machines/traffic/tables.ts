@@ -1,7 +1,7 @@
 // Writes the traffic faults to the network namespaces of a lab's nodes, and reads their counters. The rules are outside
 // the pods, so they outlast a sandbox.
 import { existsSync } from 'node:fs';
-import { BRIDGE_NETFILTER_SYSCTL } from '../../../actors/node/drivers/network/bridge-netfilter.ts';
+import { BRIDGE_NETFILTER_SYSCTL } from '../../../drivers/network/bridge-netfilter.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type LabPlan, namespaceOf, SWITCH } from '../plan.ts';

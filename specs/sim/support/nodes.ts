@@ -1,9 +1,10 @@
 // The two kinds of node in a simulated cluster: the agent model, which is fast and exercises the protocol, and the real
 // agent on the simulated container runtime. Both can crash and restart with the state that their machine retains.
-import { DNS_LIMITS } from '../../../actors/node/drivers/dns/limits.ts';
-import { gatewayAddress } from '../../../actors/node/drivers/network/gateway.ts';
-import type { PodRoute } from '../../../actors/node/drivers/network/routes.ts';
+
 import type { ContainerStatus } from '../../../actors/node/ports/runtime.ts';
+import { DNS_LIMITS } from '../../../drivers/dns/limits.ts';
+import { gatewayAddress } from '../../../drivers/network/gateway.ts';
+import type { PodRoute } from '../../../drivers/network/routes.ts';
 import type { SimCluster } from '../../../lab/sim/cluster.ts';
 import { Member } from '../../../lab/sim/member.ts';
 import { SimNode } from '../../../lab/sim/node.ts';

@@ -2,7 +2,18 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { parseSync } from '@swc/core';
 
-const FOLDERS = ['actors', 'cli', 'client', 'daemon', 'gateway', 'lab', 'library', 'messaging', 'schemas'];
+const FOLDERS = [
+  'actors',
+  'cli',
+  'client',
+  'daemon',
+  'drivers',
+  'gateway',
+  'lab',
+  'library',
+  'messaging',
+  'schemas',
+];
 
 /** A command in a string, in which `‹name›` stands for an expression. */
 export interface Site {

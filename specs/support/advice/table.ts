@@ -117,7 +117,7 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
     'daemon/image-delivery.ts: image import',
   ],
   'It depends on whether this computer has systemd, root or programs.': [
-    'actors/node/drivers/storage/real-snapshots/restic.ts: doctor --fix',
+    'drivers/storage/real-snapshots/restic.ts: doctor --fix',
     'cli/commands/systemd-unit.ts: up --detach',
     'cli/members/invite.ts: up --systemd',
     'cli/up/summary.ts: up --systemd',

@@ -2,8 +2,8 @@
 import { randomBytes } from 'node:crypto';
 import { copyFile, mkdir, writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connectCri } from '../../../actors/node/drivers/runtime/cri/cri.ts';
-import { PULL_LIMITS } from '../../../actors/node/drivers/runtime/cri/cri-images.ts';
+import { connectCri } from '../../../drivers/runtime/cri/cri.ts';
+import { PULL_LIMITS } from '../../../drivers/runtime/cri/cri-images.ts';
 import { buildImage, digestOf, pushImage } from '../../../lab/registry/image.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 import { injectLimits } from '../limits.ts';

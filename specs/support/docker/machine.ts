@@ -5,14 +5,10 @@ import { once } from 'node:events';
 import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import {
-  CGROUP_ROOT,
-  isCgroupV2,
-  removeCgroup,
-} from '../../../actors/node/drivers/runtime/cgroups/cgroups.ts';
-import { podCgroups } from '../../../actors/node/drivers/runtime/cgroups/pod-cgroups.ts';
-import { withDescendants } from '../../../actors/node/drivers/runtime/processes.ts';
-import { runProgram } from '../../../actors/node/drivers/runtime/programs.ts';
+import { CGROUP_ROOT, isCgroupV2, removeCgroup } from '../../../drivers/runtime/cgroups/cgroups.ts';
+import { podCgroups } from '../../../drivers/runtime/cgroups/pod-cgroups.ts';
+import { withDescendants } from '../../../drivers/runtime/processes.ts';
+import { runProgram } from '../../../drivers/runtime/programs.ts';
 import { condaProgram } from '../conda-programs.ts';
 import { type IsolatedMachine, shellOf, storeImages } from '../isolated-machine.ts';
 import { MAIN, until } from '../real-cluster.ts';

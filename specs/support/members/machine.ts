@@ -1,8 +1,8 @@
 // A machine on which a user runs the member commands: a loopback address of this one, or a machine of a lab.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { runProgram } from '../../../actors/node/drivers/runtime/programs.ts';
 import { statePaths } from '../../../daemon/state/state-directory.ts';
 import { isAlive, roleProcesses, serverProcesses } from '../../../daemon/supervision/roles.ts';
+import { runProgram } from '../../../drivers/runtime/programs.ts';
 import { newerServer } from '../newer-server.ts';
 import { type CommandResult, MAIN, until } from '../real-cluster.ts';
 

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readlinkSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { allProcesses, signalProcess } from '../../../actors/node/drivers/runtime/processes.ts';
+import { allProcesses, signalProcess } from '../../../drivers/runtime/processes.ts';
 import { killMachines, startMachine } from '../../../lab/machines/lab.ts';
 import { stateDirectoryOf } from '../../../lab/machines/machine-state.ts';
 import { runTroupe, upArguments } from '../../../lab/machines/members.ts';

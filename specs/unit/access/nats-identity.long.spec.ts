@@ -5,10 +5,10 @@ import { PodCredentials } from '../../../actors/cluster/joining/pod-credentials.
 import { type Agent, type AgentOptions, startAgent } from '../../../actors/node/agent/agent.ts';
 import { AgentClient } from '../../../actors/node/agent/api/agent-client.ts';
 import { AGENT_LIMITS } from '../../../actors/node/agent/limits.ts';
-import type { SimulatedRuntime } from '../../../actors/node/drivers/simulated/runtime.ts';
-import type { MemoryVolumes } from '../../../actors/node/drivers/volumes/memory.ts';
 import type { ContainerConfig } from '../../../actors/node/ports/runtime.ts';
 import { clientOf } from '../../../client/index.ts';
+import type { SimulatedRuntime } from '../../../drivers/simulated/runtime.ts';
+import type { MemoryVolumes } from '../../../drivers/volumes/memory.ts';
 import { type Cluster, startCluster } from '../../../library/cluster.ts';
 import { simulatedDrivers } from '../../../library/simulated-node.ts';
 import { ManualClock } from '../../../messaging/memory/manual-clock.ts';

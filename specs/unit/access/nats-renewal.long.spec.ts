@@ -1,8 +1,8 @@
 // In virtual time: a node closes the connections of its pods after their NATS credentials were replaced.
 import { PodCredentials, type PodSigner } from '../../../actors/cluster/joining/pod-credentials.ts';
 import { type Agent, type AgentOptions, startAgent } from '../../../actors/node/agent/agent.ts';
-import type { MemoryVolumes } from '../../../actors/node/drivers/volumes/memory.ts';
 import type { ContainerConfig } from '../../../actors/node/ports/runtime.ts';
+import type { MemoryVolumes } from '../../../drivers/volumes/memory.ts';
 import { type Cluster, startCluster } from '../../../library/cluster.ts';
 import { simulatedDrivers } from '../../../library/simulated-node.ts';
 import { ManualClock } from '../../../messaging/memory/manual-clock.ts';

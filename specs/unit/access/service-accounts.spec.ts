@@ -9,10 +9,10 @@ import {
 import { type Agent, type AgentOptions, startAgent } from '../../../actors/node/agent/agent.ts';
 import { AgentClient } from '../../../actors/node/agent/api/agent-client.ts';
 import { AGENT_LIMITS } from '../../../actors/node/agent/limits.ts';
-import type { MemoryVolumes } from '../../../actors/node/drivers/volumes/memory.ts';
 import type { Mount } from '../../../actors/node/ports/runtime.ts';
 import { updatePlainRecord } from '../../../actors/runtime/index.ts';
 import { tokenKeyRotator } from '../../../daemon/rotation/token-key-rotation.ts';
+import type { MemoryVolumes } from '../../../drivers/volumes/memory.ts';
 import { type Cluster, startCluster } from '../../../library/cluster.ts';
 import { simulatedDrivers } from '../../../library/simulated-node.ts';
 import { ManualClock } from '../../../messaging/memory/manual-clock.ts';

@@ -280,7 +280,7 @@ describe('advice from the container', () => {
     'cli/docker/advice.ts: up --encryption-key-file FILE',
     'daemon/rotation/store-key-rotation.ts: up --encryption-key-file FILE',
     // The image has these programs.
-    'actors/node/drivers/storage/real-snapshots/restic.ts: doctor --fix',
+    'drivers/storage/real-snapshots/restic.ts: doctor --fix',
     'messaging/nats-server/install-advice.ts: doctor --fix',
   ];
 

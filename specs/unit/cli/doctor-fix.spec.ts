@@ -2,10 +2,10 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { findProgram } from '../../../actors/node/drivers/runtime/processes.ts';
 import { installMissingPackages } from '../../../cli/doctor/fix.ts';
 import type { Io } from '../../../cli/io.ts';
 import type { ComputerProbe } from '../../../daemon/checks/check.ts';
+import { findProgram } from '../../../drivers/runtime/processes.ts';
 
 const APT_GET = 'env DEBIAN_FRONTEND=noninteractive apt-get -q -o DPkg::Lock::Timeout=120';
 const install = (name: string) => `${APT_GET} install -y --no-install-recommends --no-remove ${name}`;

@@ -1,7 +1,8 @@
 // What `troupe doctor` reports to each user of a computer that has none of the programs for containers.
-import { IN_DOCKER_VARIABLE } from '../../../actors/node/drivers/network/in-docker.ts';
+
 import { runDoctorChecks } from '../../../cli/doctor/doctor.ts';
 import type { ComputerProbe } from '../../../daemon/checks/check.ts';
+import { IN_DOCKER_VARIABLE } from '../../../drivers/network/in-docker.ts';
 import { cachedServerPath } from '../../../messaging/nats-server/binary.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 

@@ -1,12 +1,12 @@
 // Which files `stop` and `down` remove from a state directory, and which directories `up` and `join` reject.
 import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
-import { recordClaim } from '../../../actors/node/drivers/storage/real-locations.ts';
 import { run } from '../../../cli/run.ts';
 import type { CliWorld } from '../../../cli/session.ts';
 import { saveNatsContext } from '../../../daemon/nats-context.ts';
 import { createStateDirectory } from '../../../daemon/state/state-directory.ts';
 import { checkNamesAreFree } from '../../../daemon/state/state-files.ts';
+import { recordClaim } from '../../../drivers/storage/real-locations.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 
 let directory: string;

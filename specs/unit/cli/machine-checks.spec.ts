@@ -1,11 +1,11 @@
 // What `doctor`, a start and the demo make of each fault of a fake machine.
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { CNI_BIN_DIRS } from '../../../actors/node/drivers/runtime/containerd/containerd.ts';
 import { containerProblem } from '../../../cli/demo/demo.ts';
 import type { ComputerProbe } from '../../../daemon/checks/check.ts';
 import { chooseSnapshotter } from '../../../daemon/checks/disk-checks.ts';
 import { computerChecks, startProblems } from '../../../daemon/checks/preflight.ts';
 import type { CheckInput, NodeSetup } from '../../../daemon/checks/table.ts';
+import { CNI_BIN_DIRS } from '../../../drivers/runtime/containerd/containerd.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 
 const GIB = 1024 ** 3;

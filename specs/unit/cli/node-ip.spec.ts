@@ -1,7 +1,8 @@
 // `--node-ip` must be an address of the machine, and becomes the address that the node reports.
-import { readComputerInfo } from '../../../actors/node/agent/real/real-computer.ts';
+
 import { parseNodeFlags } from '../../../cli/up/node-flags.ts';
 import { parseSettings } from '../../../cli/up/settings.ts';
+import { readComputerInfo } from '../../../drivers/computer/real-computer.ts';
 
 test('accepts an address of the machine, and saves it in the settings of a joining node', async () => {
   const { address: nodeIp } = await readComputerInfo();

@@ -1,7 +1,8 @@
 // The runtime and route checks of `doctor`, `up` and `node join`, on fake machines.
-import { routeMetric } from '../../../actors/node/drivers/network/real-routes.ts';
+
 import type { Check, ComputerProbe } from '../../../daemon/checks/check.ts';
 import { computerChecks } from '../../../daemon/checks/preflight.ts';
+import { routeMetric } from '../../../drivers/network/real-routes.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 
 /** `texts` holds the output of each installed program and the content of each file, by base name. */

@@ -1,13 +1,13 @@
 // `--volume-directory`: where the real storage driver puts local-path volumes, and what a reclaim and `down` delete.
 import * as fs from 'node:fs';
 import { join } from 'node:path';
-import { unmountedPointOf } from '../../../actors/node/drivers/runtime/mount-table.ts';
-import { openStorage } from '../../../actors/node/drivers/storage/real.ts';
-import { checkIsOwn, dataFolder } from '../../../actors/node/drivers/storage/real-locations.ts';
-import { MemoryVolumes } from '../../../actors/node/drivers/volumes/memory.ts';
 import { VolumeProblem } from '../../../actors/node/ports/volumes.ts';
 import { parseNodeFlags } from '../../../cli/up/node-flags.ts';
 import { takeDown } from '../../../daemon/take-down.ts';
+import { unmountedPointOf } from '../../../drivers/runtime/mount-table.ts';
+import { openStorage } from '../../../drivers/storage/real.ts';
+import { checkIsOwn, dataFolder } from '../../../drivers/storage/real-locations.ts';
+import { MemoryVolumes } from '../../../drivers/volumes/memory.ts';
 import { silentTrace, systemClock } from '../../../messaging/system/index.ts';
 
 const clock = systemClock();

@@ -4,9 +4,9 @@ import { createServer } from 'node:http';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { dialAddress } from '../../../actors/node/drivers/runtime/cri/pod-connection.ts';
-import { SimulatedRuntime } from '../../../actors/node/drivers/simulated/runtime.ts';
 import { newClientCertificate } from '../../../daemon/nats-server/certificate.ts';
+import { dialAddress } from '../../../drivers/runtime/cri/pod-connection.ts';
+import { SimulatedRuntime } from '../../../drivers/simulated/runtime.ts';
 import type { GatewayLimits } from '../../../gateway/limits.ts';
 import { type ClusterGateway, gatewayOf, type SpecGateway, startSpecGateway } from '../../support/gateway.ts';
 

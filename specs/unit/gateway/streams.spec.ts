@@ -3,11 +3,11 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
-import { SpdyConnection } from '../../../actors/node/drivers/spdy/connection.ts';
-import { CONTROL, controlFrame, openFrame, resetFrame } from '../../../actors/node/drivers/spdy/frames.ts';
-import { HeaderWriter } from '../../../actors/node/drivers/spdy/headers.ts';
 import { PodStreams } from '../../../client/pod-streams.ts';
 import { newClientCertificate } from '../../../daemon/nats-server/certificate.ts';
+import { SpdyConnection } from '../../../drivers/spdy/connection.ts';
+import { CONTROL, controlFrame, openFrame, resetFrame } from '../../../drivers/spdy/frames.ts';
+import { HeaderWriter } from '../../../drivers/spdy/headers.ts';
 import { STREAM_LIMITS } from '../../../gateway/streams/limits.ts';
 import { gatewayOf } from '../../support/gateway.ts';
 import {

@@ -1,8 +1,8 @@
 // A node closes a pod's relayed connection to the Kubernetes API when the host that serves it falls silent.
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
-import { RealApiRelay } from '../../../actors/node/drivers/network/api-relay.ts';
 import { acceptTunnels } from '../../../daemon/gateway/in-cluster.ts';
+import { RealApiRelay } from '../../../drivers/network/api-relay.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { silentTrace } from '../../../messaging/system/trace.ts';

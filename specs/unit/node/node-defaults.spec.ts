@@ -2,17 +2,17 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { DEFAULT_EVICTION_HARD, diskEvictionBytes } from '../../../actors/node/agent/eviction/thresholds.ts';
-import { overrideConfig } from '../../../actors/node/agent/real/node-config.ts';
+import { NODE_FILE } from '../../../actors/node/agent/registration/node-checkpoint.ts';
+import { parseNodeFlags } from '../../../cli/up/node-flags.ts';
+import { overrideConfig } from '../../../drivers/computer/node-config.ts';
 import {
   evictionThresholdsOf,
   metricsPortOf,
   newNodeDefaults,
   proxyOf,
   settleNodeDefaults,
-} from '../../../actors/node/agent/real/node-defaults.ts';
-import { NODE_FILE } from '../../../actors/node/agent/registration/node-checkpoint.ts';
-import { selectOciRuntimes } from '../../../actors/node/drivers/runtime/containerd/oci-runtimes.ts';
-import { parseNodeFlags } from '../../../cli/up/node-flags.ts';
+} from '../../../drivers/computer/node-defaults.ts';
+import { selectOciRuntimes } from '../../../drivers/runtime/containerd/oci-runtimes.ts';
 import { reserveBytes } from '../../../messaging/nats-server/disk-space.ts';
 
 const GIB = 2 ** 30;

@@ -6,9 +6,9 @@ import {
   parseInterfaces,
   v1Counters,
   v2Counters,
-} from '../../../actors/node/drivers/metrics/counter-files.ts';
-import { realMeter } from '../../../actors/node/drivers/metrics/real-meter.ts';
-import { scopePath } from '../../../actors/node/drivers/runtime/cgroups/systemd-cgroups.ts';
+} from '../../../drivers/metrics/counter-files.ts';
+import { realMeter } from '../../../drivers/metrics/real-meter.ts';
+import { scopePath } from '../../../drivers/runtime/cgroups/systemd-cgroups.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 
 const PROC = {

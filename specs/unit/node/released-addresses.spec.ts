@@ -3,8 +3,8 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { ipamDir } from '../../../actors/node/drivers/network/cni.ts';
-import { rejectReleasedAddresses } from '../../../actors/node/drivers/network/released-addresses.ts';
+import { ipamDir } from '../../../drivers/network/cni.ts';
+import { rejectReleasedAddresses } from '../../../drivers/network/released-addresses.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../messaging/system/trace.ts';
 

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { removeLocalTree } from '../../../actors/node/drivers/files/real-remove-tree.ts';
+import { removeLocalTree } from '../../../drivers/files/real-remove-tree.ts';
 
 test.each([
   ['a few files', 'mkdir -p a/b; touch a/b/c; mkfifo pipe', false],

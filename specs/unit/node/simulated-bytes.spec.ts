@@ -1,7 +1,7 @@
 // The class of the bytes that a user's program gets from the simulated adapters.
-import { MemoryDnsSockets } from '../../../actors/node/drivers/dns/memory-sockets.ts';
-import { MemoryFiles } from '../../../actors/node/drivers/files/memory.ts';
-import { MemoryVolumes } from '../../../actors/node/drivers/volumes/memory.ts';
+import { MemoryDnsSockets } from '../../../drivers/dns/memory-sockets.ts';
+import { MemoryFiles } from '../../../drivers/files/memory.ts';
+import { MemoryVolumes } from '../../../drivers/volumes/memory.ts';
 import { simulatedBytes } from '../../../messaging/bytes.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 

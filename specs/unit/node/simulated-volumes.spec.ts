@@ -1,7 +1,8 @@
 // The volumes of a simulated node after its process has restarted.
-import { MemoryStorage } from '../../../actors/node/drivers/storage/memory.ts';
-import { MemoryVolumes } from '../../../actors/node/drivers/volumes/memory.ts';
+
 import { LOCAL_PATH } from '../../../actors/node/ports/storage.ts';
+import { MemoryStorage } from '../../../drivers/storage/memory.ts';
+import { MemoryVolumes } from '../../../drivers/volumes/memory.ts';
 
 test('a provisioned volume can be used again, and any other missing path is still an error', async () => {
   const request = {

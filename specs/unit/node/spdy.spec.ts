@@ -3,8 +3,8 @@
 import { Duplex, PassThrough } from 'node:stream';
 import { constants, createDeflate, type Deflate } from 'node:zlib';
 import fc from 'fast-check';
-import { SpdyConnection } from '../../../actors/node/drivers/spdy/connection.ts';
-import { DICTIONARY } from '../../../actors/node/drivers/spdy/dictionary.ts';
+import { SpdyConnection } from '../../../drivers/spdy/connection.ts';
+import { DICTIONARY } from '../../../drivers/spdy/dictionary.ts';
 import {
   CONTROL,
   controlFrame,
@@ -12,14 +12,9 @@ import {
   FrameReader,
   openFrame,
   pingFrame,
-} from '../../../actors/node/drivers/spdy/frames.ts';
-import {
-  HeaderReader,
-  HeaderWriter,
-  SpdyError,
-  type SpdyHeaders,
-} from '../../../actors/node/drivers/spdy/headers.ts';
-import type { SpdyStream } from '../../../actors/node/drivers/spdy/stream.ts';
+} from '../../../drivers/spdy/frames.ts';
+import { HeaderReader, HeaderWriter, SpdyError, type SpdyHeaders } from '../../../drivers/spdy/headers.ts';
+import type { SpdyStream } from '../../../drivers/spdy/stream.ts';
 
 const dataFrame = (stream: number, bytes: Buffer, isLast: boolean) =>
   Buffer.concat([dataFrameHead(stream, bytes.length, isLast), bytes]);

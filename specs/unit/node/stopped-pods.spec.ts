@@ -2,8 +2,8 @@
 import { readCheckpoints, writeCheckpoint } from '../../../actors/node/agent/pod/checkpoint.ts';
 import { logFolderOf } from '../../../actors/node/agent/pod/sandbox.ts';
 import { recordInterruption } from '../../../actors/node/agent/pod/stopped-pods.ts';
-import { MemoryDnsSockets } from '../../../actors/node/drivers/dns/memory-sockets.ts';
 import { terminateSimulatedPods } from '../../../daemon/node/simulated-computer.ts';
+import { MemoryDnsSockets } from '../../../drivers/dns/memory-sockets.ts';
 import { silentTrace } from '../../../messaging/system/trace.ts';
 import { podNamed } from '../../support/kernel-world.ts';
 import { named, SECOND_BOOT, started } from '../../support/restarted-node.ts';

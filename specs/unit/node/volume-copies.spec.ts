@@ -2,7 +2,7 @@
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { removeVolumes } from '../../../actors/node/drivers/volumes/real.ts';
+import { removeVolumes } from '../../../drivers/volumes/real.ts';
 
 test('removing the volumes of a stopped node keeps the copies, which may be the only ones', async () => {
   const root = fs.mkdtempSync(join(tmpdir(), 'troupe-copies-'));

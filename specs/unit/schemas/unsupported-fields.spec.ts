@@ -12,6 +12,7 @@ import { deployment, template } from '../../support/workloads.ts';
 /** Code that acts on objects. The rest of schemas/ only declares and validates fields. */
 const READERS = [
   'actors',
+  'drivers',
   'gateway',
   'daemon/gateway/signer.ts',
   'schemas/custom/custom-kind.ts',

@@ -1,11 +1,11 @@
 // NetworkPolicies from the API to a node's firewall. specs/system/lab-network-policy.spec.ts sends real packets.
 import { type Agent, startAgent } from '../../../actors/node/agent/agent.ts';
-import type { SimulatedRuntime } from '../../../actors/node/drivers/simulated/runtime.ts';
 import {
   type Firewall,
   type FirewallRules,
   UNMANAGED_FIREWALL,
 } from '../../../actors/node/ports/firewall.ts';
+import type { SimulatedRuntime } from '../../../drivers/simulated/runtime.ts';
 import { simulatedDrivers } from '../../../library/simulated-node.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { blockSpans, includes, merged, spansOf, without } from '../../../schemas/address-spans.ts';

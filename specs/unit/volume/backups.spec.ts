@@ -1,10 +1,10 @@
 // Scheduled snapshots as backups: their retention, what they outlive, their catalogue, and a damaged repository.
 
 import { StorageRequestHandler } from '../../../actors/node/agent/storage/request-handler.ts';
-import { MemoryStorage } from '../../../actors/node/drivers/storage/memory.ts';
-import { damageSnapshot } from '../../../actors/node/drivers/storage/memory-snapshots.ts';
 import { answerForHandle } from '../../../actors/node/ports/snapshot-rules.ts';
 import { expiredOf } from '../../../actors/volume/claim/snapshot-retention.ts';
+import { MemoryStorage } from '../../../drivers/storage/memory.ts';
+import { damageSnapshot } from '../../../drivers/storage/memory-snapshots.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { originOf, originTags } from '../../../schemas/volume/snapshot-tags.ts';
 import { CLASSES, ids, list, SCHEDULE } from '../../support/snapshot-backups.ts';

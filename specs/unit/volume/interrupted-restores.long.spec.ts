@@ -1,7 +1,7 @@
 // Kills `troupe volume restore` after each of its writes, for every state of a claim and every source. Running it again
 // must finish the restore, no pod may mount other data meanwhile, and every replaced volume must keep its data.
 import '../../../cli/commands/volume.ts';
-import { MemoryStorage } from '../../../actors/node/drivers/storage/memory.ts';
+import { MemoryStorage } from '../../../drivers/storage/memory.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { CLAIM, SnapshotWorld } from '../../support/snapshot-world.ts';
 

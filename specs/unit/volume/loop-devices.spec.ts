@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { loopDevices } from '../../../actors/node/drivers/storage/real-images.ts';
+import { loopDevices } from '../../../drivers/storage/real-images.ts';
 
 test('an image does not count as unused because losetup was killed', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-loop-'));

@@ -1,11 +1,11 @@
 // The advice in the error of a repository that cannot be read. The causes are those of restic 0.14.
 
-import { Restic, withAdvice } from '../../../actors/node/drivers/storage/real-snapshots/restic.ts';
+import { Restic, withAdvice } from '../../../drivers/storage/real-snapshots/restic.ts';
 import {
   plainCause,
   unreadableIn,
   withoutJson,
-} from '../../../actors/node/drivers/storage/real-snapshots/restic-errors.ts';
+} from '../../../drivers/storage/real-snapshots/restic-errors.ts';
 
 test.each([
   ['The specified bucket does not exist', '(check the location; a new repository needs "restic init")'],

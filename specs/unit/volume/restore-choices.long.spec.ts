@@ -1,14 +1,14 @@
 // Which data `troupe volume restore` chooses or refuses, and what `troupe volume snapshots` lists.
 import '../../../cli/commands/get.ts';
 import '../../../cli/commands/volume.ts';
-import { MemoryStorage } from '../../../actors/node/drivers/storage/memory.ts';
+import { pauseNothing } from '../../../actors/node/ports/snapshot-rules.ts';
+import { VolumeProblem } from '../../../actors/node/ports/volumes.ts';
+import { MemoryStorage } from '../../../drivers/storage/memory.ts';
 import {
   damageSnapshot,
   MemorySnapshots,
   shareRepositories,
-} from '../../../actors/node/drivers/storage/memory-snapshots.ts';
-import { pauseNothing } from '../../../actors/node/ports/snapshot-rules.ts';
-import { VolumeProblem } from '../../../actors/node/ports/volumes.ts';
+} from '../../../drivers/storage/memory-snapshots.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { CLAIM, SnapshotWorld } from '../../support/snapshot-world.ts';

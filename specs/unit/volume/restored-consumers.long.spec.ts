@@ -1,10 +1,10 @@
 // A restore puts no consumer ahead of a volume. specs/system/restore-consumers.spec.ts has a real nats-server.
 import '../../../cli/commands/restore.ts';
 import '../../../cli/commands/volume.ts';
-import { MemorySnapshots } from '../../../actors/node/drivers/storage/memory-snapshots.ts';
 import { affectedConsumers, withRewinds } from '../../../daemon/store/restored-consumers.ts';
 import { volumeChanges } from '../../../daemon/store/restored-volumes.ts';
 import { savedObjects } from '../../../daemon/store/saved-objects.ts';
+import { MemorySnapshots } from '../../../drivers/storage/memory-snapshots.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
 import { LAST_MOMENT, REWIND_TO } from '../../../schemas/jetstream/positions.ts';
 import { originOf } from '../../../schemas/volume/snapshot-tags.ts';

@@ -2,6 +2,9 @@
 // cluster DNS and Services as NATS subjects. Each component only runs if the computer has a driver for it. Driver
 // names: `names` provides the DNS sockets, and `requests` forwards NATS requests to pods. `acceptTimeoutMs` limits the
 // wait for a pod to accept its pending connections.
+
+import { gatewayAddress } from '../../../../drivers/network/gateway.ts';
+import type { PodRoutes } from '../../../../drivers/network/routes.ts';
 import { poll } from '../../../../messaging/retry.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import {
@@ -10,8 +13,6 @@ import {
   POD_NETWORK_UNAVAILABLE,
 } from '../../../../schemas/node.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import { gatewayAddress } from '../../drivers/network/gateway.ts';
-import type { PodRoutes } from '../../drivers/network/routes.ts';
 import type { PendingConnections } from '../../ports/pending-connections.ts';
 import type { AgentOptions } from '../agent-options.ts';
 import type { AgentClient } from '../api/agent-client.ts';

@@ -1,8 +1,8 @@
 // The errors, redirects and rewritten links of the `proxy` subresource.
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { SimulatedRuntime } from '../../../../actors/node/drivers/simulated/runtime.ts';
 import type { Runtime } from '../../../../actors/node/ports/runtime.ts';
+import { SimulatedRuntime } from '../../../../drivers/simulated/runtime.ts';
 import { rewriteLinks } from '../../../../gateway/proxy/rewrite-links.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { type ClusterGateway, startSpecGateway } from '../../../support/gateway.ts';

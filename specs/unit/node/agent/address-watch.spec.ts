@@ -1,4 +1,4 @@
-import { watchAddress } from '../../../../actors/node/agent/real/address-watch.ts';
+import { watchAddress } from '../../../../drivers/computer/address-watch.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 
 const [OLD, NEW, LOOPBACK] = ['192.0.2.1', '192.0.2.9', '127.0.0.1'];

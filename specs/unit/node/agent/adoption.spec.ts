@@ -1,5 +1,5 @@
 import { logFolderOf } from '../../../../actors/node/agent/pod/sandbox.ts';
-import type { SimulatedRuntime } from '../../../../actors/node/drivers/simulated/runtime.ts';
+import type { SimulatedRuntime } from '../../../../drivers/simulated/runtime.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { agentFixture, aPod } from '../../../support/fake-host.ts';
 

@@ -2,10 +2,10 @@
 
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { Attachments } from '../../../../actors/node/agent/storage/attachments.ts';
-import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
-import { MemoryStorage } from '../../../../actors/node/drivers/storage/memory.ts';
-import { MemoryVolumes } from '../../../../actors/node/drivers/volumes/memory.ts';
 import type { NodeVolume } from '../../../../actors/node/ports/storage.ts';
+import { MemoryFiles } from '../../../../drivers/files/memory.ts';
+import { MemoryStorage } from '../../../../drivers/storage/memory.ts';
+import { MemoryVolumes } from '../../../../drivers/volumes/memory.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { silentTrace } from '../../../../messaging/system/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';

@@ -1,7 +1,7 @@
 // A pod's checkpoint file: updates are serialized, and none recreates the file after it is removed.
 
 import { PodCheckpointFile, readCheckpoints } from '../../../../actors/node/agent/pod/checkpoint.ts';
-import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
+import { MemoryFiles } from '../../../../drivers/files/memory.ts';
 import { aPod } from '../../../support/fake-host.ts';
 
 test('does not write updates after the checkpoint is removed', async () => {

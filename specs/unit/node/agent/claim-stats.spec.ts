@@ -1,5 +1,5 @@
 // kubelet's volume metrics: how often an agent measures a claim, and what a slow or broken volume does to a scrape.
-import { MemoryStorage } from '../../../../actors/node/drivers/storage/memory.ts';
+import { MemoryStorage } from '../../../../drivers/storage/memory.ts';
 import { startCluster } from '../../../../library/cluster.ts';
 import { startSpecGateway } from '../../../support/gateway.ts';
 import { metric } from '../../../support/telemetry.ts';

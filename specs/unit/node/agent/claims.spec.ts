@@ -1,7 +1,8 @@
 // Persistent volumes of pods on a node, on the manual clock: from a bound claim to data that the next pod reads,
 // including agent crashes in between.
-import { MemoryStorage } from '../../../../actors/node/drivers/storage/memory.ts';
+
 import type { NodeVolume, Storage } from '../../../../actors/node/ports/storage.ts';
+import { MemoryStorage } from '../../../../drivers/storage/memory.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { aPod } from '../../../support/fake-host.ts';
 import { mounted, volumeFixture } from '../../../support/volume-fixture.ts';

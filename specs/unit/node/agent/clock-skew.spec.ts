@@ -1,6 +1,6 @@
 // Clock skew between the agent and the runtime, as when the wall clock is set back ten minutes after containers start.
 // Probe delays and back-offs must not get longer.
-import type { SimulatedRun } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
+import type { SimulatedRun } from '../../../../drivers/simulated/runtime-images.ts';
 import { seededRandom } from '../../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../../messaging/system/trace.ts';
 import { agentFixture, aPod } from '../../../support/fake-host.ts';

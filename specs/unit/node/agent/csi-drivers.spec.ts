@@ -3,12 +3,12 @@ import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Server } from '@grpc/grpc-js';
-import { isAttachedByAttacher } from '../../../../actors/node/drivers/storage/csi/attaching.ts';
-import { csiServices } from '../../../../actors/node/drivers/storage/csi/driver.ts';
-import { CsiDrivers } from '../../../../actors/node/drivers/storage/csi/drivers.ts';
-import { DriverSecrets } from '../../../../actors/node/drivers/storage/csi/secrets.ts';
-import { CsiVolumes } from '../../../../actors/node/drivers/storage/csi/volumes.ts';
 import { VolumeProblem } from '../../../../actors/node/ports/volumes.ts';
+import { isAttachedByAttacher } from '../../../../drivers/storage/csi/attaching.ts';
+import { csiServices } from '../../../../drivers/storage/csi/driver.ts';
+import { CsiDrivers } from '../../../../drivers/storage/csi/drivers.ts';
+import { DriverSecrets } from '../../../../drivers/storage/csi/secrets.ts';
+import { CsiVolumes } from '../../../../drivers/storage/csi/volumes.ts';
 import { type Message, type RpcHandlers, serve } from '../../../../examples/csi-loop/server.ts';
 import { silentTrace, systemClock } from '../../../../messaging/system/index.ts';
 

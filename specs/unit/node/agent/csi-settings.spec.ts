@@ -1,9 +1,9 @@
 // How an agent applies a CSIDriver's settings, waits for an external attacher and maintains its CSINode.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { reconcileCsiNode } from '../../../../actors/node/agent/registration/csi-node.ts';
-import { MemoryStorage } from '../../../../actors/node/drivers/storage/memory.ts';
-import { supportsFsGroup } from '../../../../actors/node/drivers/storage/real-group.ts';
 import type { NodeVolume, Storage, VolumeUse } from '../../../../actors/node/ports/storage.ts';
+import { MemoryStorage } from '../../../../drivers/storage/memory.ts';
+import { supportsFsGroup } from '../../../../drivers/storage/real-group.ts';
 import { decodeReply, encode } from '../../../../messaging/envelope.ts';
 import type { ActorId } from '../../../../messaging/identity.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';

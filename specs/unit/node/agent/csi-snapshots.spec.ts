@@ -2,14 +2,10 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import {
-  type CsiDriver,
-  connectDriver,
-  csiServices,
-} from '../../../../actors/node/drivers/storage/csi/driver.ts';
-import { DriverSecrets } from '../../../../actors/node/drivers/storage/csi/secrets.ts';
-import { removeSnapshot, takeSnapshot } from '../../../../actors/node/drivers/storage/csi/snapshots.ts';
-import { CsiVolumes } from '../../../../actors/node/drivers/storage/csi/volumes.ts';
+import { type CsiDriver, connectDriver, csiServices } from '../../../../drivers/storage/csi/driver.ts';
+import { DriverSecrets } from '../../../../drivers/storage/csi/secrets.ts';
+import { removeSnapshot, takeSnapshot } from '../../../../drivers/storage/csi/snapshots.ts';
+import { CsiVolumes } from '../../../../drivers/storage/csi/volumes.ts';
 import { type RpcHandlers, serve } from '../../../../examples/csi-loop/server.ts';
 import { systemClock } from '../../../../messaging/system/index.ts';
 

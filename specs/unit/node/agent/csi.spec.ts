@@ -5,15 +5,11 @@ import { join } from 'node:path';
 import type { Server } from '@grpc/grpc-js';
 import { inlineVolumeOf } from '../../../../actors/node/agent/storage/claims.ts';
 import { podAttributes } from '../../../../actors/node/agent/storage/driver-settings.ts';
-import {
-  type CsiDriver,
-  csiServices,
-  registerCsiPlugin,
-} from '../../../../actors/node/drivers/storage/csi/driver.ts';
-import { DriverSecrets } from '../../../../actors/node/drivers/storage/csi/secrets.ts';
-import { CsiVolumes } from '../../../../actors/node/drivers/storage/csi/volumes.ts';
 import type { NodeVolume } from '../../../../actors/node/ports/storage.ts';
 import { VolumeProblem } from '../../../../actors/node/ports/volumes.ts';
+import { type CsiDriver, csiServices, registerCsiPlugin } from '../../../../drivers/storage/csi/driver.ts';
+import { DriverSecrets } from '../../../../drivers/storage/csi/secrets.ts';
+import { CsiVolumes } from '../../../../drivers/storage/csi/volumes.ts';
 import { type Message, type RpcHandlers, serve } from '../../../../examples/csi-loop/server.ts';
 import { systemClock } from '../../../../messaging/system/index.ts';
 import { aPod } from '../../../support/fake-host.ts';

@@ -1,8 +1,5 @@
 // Container lifecycle hooks: postStart, preStop, the grace period, and how failures are reported.
-import type {
-  SimulatedProbeResponse,
-  SimulatedRun,
-} from '../../../../actors/node/drivers/simulated/runtime-images.ts';
+import type { SimulatedProbeResponse, SimulatedRun } from '../../../../drivers/simulated/runtime-images.ts';
 import { type AgentFixture, agentFixture, aPod } from '../../../support/fake-host.ts';
 
 /** Runs a pod with these hooks, and records each exec and HTTP call with the second at which it happened. */

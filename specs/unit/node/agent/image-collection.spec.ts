@@ -1,6 +1,6 @@
 import type { ImageThresholds } from '../../../../actors/node/agent/images/thresholds.ts';
-import { memoryDisk } from '../../../../actors/node/drivers/disk/memory.ts';
-import type { SimulatedImage } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
+import { memoryDisk } from '../../../../drivers/disk/memory.ts';
+import type { SimulatedImage } from '../../../../drivers/simulated/runtime-images.ts';
 import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 const MB = 1_000_000;

@@ -1,4 +1,4 @@
-import type { SimulatedImage } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
+import type { SimulatedImage } from '../../../../drivers/simulated/runtime-images.ts';
 import { Pulling } from '../../../../schemas/protocols/node.ts';
 import { type AgentFixtureOptions, agentFixture, aPod } from '../../../support/fake-host.ts';
 
@@ -146,7 +146,7 @@ test.each([
 });
 
 test('reports ImageInspectError and RegistryUnavailable as distinct reasons', async () => {
-  const { simulatedError } = await import('../../../../actors/node/drivers/simulated/runtime-errors.ts');
+  const { simulatedError } = await import('../../../../drivers/simulated/runtime-errors.ts');
   const fixture = await running(
     {},
     {

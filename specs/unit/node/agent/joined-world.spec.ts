@@ -1,7 +1,7 @@
 // Node startup with and without a connection to the cluster.
 
 import { type JoinedWorld, joinWorld } from '../../../../actors/node/agent/registration/joined-world.ts';
-import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
+import { MemoryFiles } from '../../../../drivers/files/memory.ts';
 import { encode } from '../../../../messaging/envelope.ts';
 import {
   ManualClock,

@@ -10,8 +10,6 @@ import { gunzipSync } from 'node:zlib';
 import { startManagedAgent } from '../../../../actors/node/agent/agent.ts';
 import type { ManagedAgent } from '../../../../actors/node/agent/agent-handle.ts';
 import { SCRAPE_LIMITS } from '../../../../actors/node/agent/metrics/scrapes.ts';
-import { selfSignedCertificate } from '../../../../actors/node/drivers/metrics/real-certificate.ts';
-import { realMetricsServer, SERVER_LIMITS } from '../../../../actors/node/drivers/metrics/real-server.ts';
 import type { PodMeter } from '../../../../actors/node/ports/metrics.ts';
 import { KERNEL_LIMITS } from '../../../../actors/resources/index.ts';
 import {
@@ -19,6 +17,8 @@ import {
   type SimulatedComputer,
   simulatedComputer,
 } from '../../../../daemon/node/simulated-computer.ts';
+import { selfSignedCertificate } from '../../../../drivers/metrics/real-certificate.ts';
+import { realMetricsServer, SERVER_LIMITS } from '../../../../drivers/metrics/real-server.ts';
 import { SIMULATED_CAPACITY } from '../../../../library/simulated-node.ts';
 import { freePort } from '../../../../messaging/nats-server/process.ts';
 import type { World } from '../../../../messaging/ports.ts';

@@ -2,7 +2,7 @@
 import type { ManagedAgent } from '../../../../actors/node/agent/agent-handle.ts';
 import { readCheckpoints } from '../../../../actors/node/agent/pod/checkpoint.ts';
 import { type ShutdownScope, terminatePods } from '../../../../actors/node/agent/pod/node-shutdown.ts';
-import type { SimulatedRun } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
+import type { SimulatedRun } from '../../../../drivers/simulated/runtime-images.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { agentFixture, aPod, CLUSTER, NODE } from '../../../support/fake-host.ts';
 

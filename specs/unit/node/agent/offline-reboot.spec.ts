@@ -1,9 +1,9 @@
 // A node that reboots while the cluster is unreachable. specs/system/lab-edge.spec.ts does so with real containers.
 import type { AgentOptions } from '../../../../actors/node/agent/agent.ts';
 import type { ManagedAgent } from '../../../../actors/node/agent/agent-handle.ts';
-import { MemoryPodRoutes } from '../../../../actors/node/drivers/network/memory-routes.ts';
-import { MemoryPacketRules } from '../../../../actors/node/drivers/proxy/memory-rules.ts';
 import type { ContainerConfig } from '../../../../actors/node/ports/runtime.ts';
+import { MemoryPodRoutes } from '../../../../drivers/network/memory-routes.ts';
+import { MemoryPacketRules } from '../../../../drivers/proxy/memory-rules.ts';
 import { seededRandom } from '../../../../messaging/memory/seeded-random.ts';
 import { MANAGED_BY, SERVICE_NAME, SLICE_CONTROLLER } from '../../../../schemas/service/endpoint-slice.ts';
 import { agentFixture, aPod } from '../../../support/fake-host.ts';

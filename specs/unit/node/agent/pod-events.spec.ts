@@ -1,5 +1,5 @@
 // Kubelet's Event messages for failing pods. Events for images, probes, hooks and volumes have their own specs.
-import { memoryDisk } from '../../../../actors/node/drivers/disk/memory.ts';
+import { memoryDisk } from '../../../../drivers/disk/memory.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { type AgentFixtureOptions, agentFixture, aPod } from '../../../support/fake-host.ts';
 

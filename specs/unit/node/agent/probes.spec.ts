@@ -1,8 +1,5 @@
 // Probes on a running agent: their timing, the status and Events that they cause, and container restarts.
-import type {
-  SimulatedProbeResponse,
-  SimulatedRun,
-} from '../../../../actors/node/drivers/simulated/runtime-images.ts';
+import type { SimulatedProbeResponse, SimulatedRun } from '../../../../drivers/simulated/runtime-images.ts';
 import { type AgentFixture, agentFixture, aPod } from '../../../support/fake-host.ts';
 
 interface ProbeCall {

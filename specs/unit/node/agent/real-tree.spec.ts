@@ -2,7 +2,7 @@
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { publishTree } from '../../../../actors/node/drivers/volumes/real-tree.ts';
+import { publishTree } from '../../../../drivers/volumes/real-tree.ts';
 
 test('updates change the keys and keep the mount points', async () => {
   const root = await mkdtemp(join(tmpdir(), 'troupe-tree-'));

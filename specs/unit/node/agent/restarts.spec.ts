@@ -1,4 +1,4 @@
-import type { SimulatedRun } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
+import type { SimulatedRun } from '../../../../drivers/simulated/runtime-images.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { type AgentFixture, agentFixture, aPod } from '../../../support/fake-host.ts';
 

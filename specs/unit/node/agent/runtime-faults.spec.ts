@@ -1,6 +1,6 @@
 // An agent whose runtime hangs, is slow, goes down during a start, or never finishes a pull.
-import type { SimulatedRuntimeOptions } from '../../../../actors/node/drivers/simulated/runtime.ts';
-import { simulatedError } from '../../../../actors/node/drivers/simulated/runtime-errors.ts';
+import type { SimulatedRuntimeOptions } from '../../../../drivers/simulated/runtime.ts';
+import { simulatedError } from '../../../../drivers/simulated/runtime-errors.ts';
 import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 const HOUR_MS = 3_600_000;

@@ -1,5 +1,5 @@
 // Sidecar containers: they start in order with the init containers, always restart, and stop last.
-import type { SimulatedRun } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
+import type { SimulatedRun } from '../../../../drivers/simulated/runtime-images.ts';
 import { type AgentFixture, agentFixture, aPod } from '../../../support/fake-host.ts';
 
 interface Script {

@@ -1,5 +1,5 @@
 // A node's exec, attach and port-forward streams on the manual clock, and how they end.
-import type { SimulatedRun } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
+import type { SimulatedRun } from '../../../../drivers/simulated/runtime-images.ts';
 import type { ByteStream, StreamVerb } from '../../../../messaging/stream/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { type AgentFixture, agentFixture, aPod } from '../../../support/fake-host.ts';

@@ -1,8 +1,8 @@
 // The cgroup parent that a runtime with the systemd driver receives.
 
-import { inSlices } from '../../../../actors/node/drivers/runtime/cgroups/systemd-cgroups.ts';
 import type { Runtime } from '../../../../actors/node/ports/runtime.ts';
 import type { ContainerConfig, SandboxConfig } from '../../../../actors/node/ports/runtime-types.ts';
+import { inSlices } from '../../../../drivers/runtime/cgroups/systemd-cgroups.ts';
 
 test('both the sandbox and its containers get the slice of the pod', async () => {
   const runtime = inSlices({

@@ -11,7 +11,7 @@ import {
   shortagesOf,
 } from '../../../../actors/node/agent/eviction/thresholds.ts';
 import { allocatableOf } from '../../../../actors/node/agent/resources/allocatable.ts';
-import { memoryLevel } from '../../../../actors/node/drivers/pressure/real.ts';
+import { memoryLevel } from '../../../../drivers/pressure/real.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 
 const MEBIBYTE = 2 ** 20;

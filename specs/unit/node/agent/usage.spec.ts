@@ -1,5 +1,5 @@
 // Resource usage reported by an agent. It is measured only on request, and concurrent requests share a measurement.
-import { parseComputerUse } from '../../../../actors/node/agent/real/real-computer.ts';
+import { parseComputerUse } from '../../../../drivers/computer/real-computer.ts';
 import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 async function running(more: object = {}) {

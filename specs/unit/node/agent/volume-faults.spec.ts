@@ -1,7 +1,7 @@
 // Each call of the simulated volume adapters fails or hangs for some pods, as it can on a real node.
-import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
-import { MemoryStorage } from '../../../../actors/node/drivers/storage/memory.ts';
-import { MemoryVolumes } from '../../../../actors/node/drivers/volumes/memory.ts';
+import { MemoryFiles } from '../../../../drivers/files/memory.ts';
+import { MemoryStorage } from '../../../../drivers/storage/memory.ts';
+import { MemoryVolumes } from '../../../../drivers/volumes/memory.ts';
 import { aPod } from '../../../support/fake-host.ts';
 import { mounted, volumeFixture } from '../../../support/volume-fixture.ts';
 

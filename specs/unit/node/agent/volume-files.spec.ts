@@ -2,8 +2,8 @@
 
 import { LastKnown } from '../../../../actors/node/agent/references/last-known.ts';
 import { PodVolumes } from '../../../../actors/node/agent/volumes/pod-volumes.ts';
-import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
-import { MemoryVolumes } from '../../../../actors/node/drivers/volumes/memory.ts';
+import { MemoryFiles } from '../../../../drivers/files/memory.ts';
+import { MemoryVolumes } from '../../../../drivers/volumes/memory.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { silentTrace } from '../../../../messaging/system/trace.ts';
 import { aPod } from '../../../support/fake-host.ts';

@@ -1,5 +1,5 @@
 // The agent's cluster DNS server: its address, endpoint changes, an unreachable cluster, and a port that is in use.
-import { MemoryDnsSockets } from '../../../../actors/node/drivers/dns/memory-sockets.ts';
+import { MemoryDnsSockets } from '../../../../drivers/dns/memory-sockets.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { resolveService } from '../../../support/dns.ts';
 import { type AgentFixture, agentFixture, aPod } from '../../../support/fake-host.ts';

@@ -10,10 +10,10 @@ import { DnsQueryHandler } from '../../../../actors/node/agent/network/dns/query
 import { namesViewOf } from '../../../../actors/node/agent/network/dns/service-names.ts';
 import { Zone } from '../../../../actors/node/agent/network/dns/zone.ts';
 import { ZoneResponses } from '../../../../actors/node/agent/network/dns/zone-responses.ts';
-import { dockerHostAddresses } from '../../../../actors/node/agent/real/real-resolver.ts';
-import { DNS_LIMITS } from '../../../../actors/node/drivers/dns/limits.ts';
-import { MemoryDnsSockets } from '../../../../actors/node/drivers/dns/memory-sockets.ts';
 import type { DnsTransport } from '../../../../actors/node/ports/dns-sockets.ts';
+import { dockerHostAddresses } from '../../../../drivers/computer/real-resolver.ts';
+import { DNS_LIMITS } from '../../../../drivers/dns/limits.ts';
+import { MemoryDnsSockets } from '../../../../drivers/dns/memory-sockets.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { seededRandom } from '../../../../messaging/memory/seeded-random.ts';
 import { silentTrace } from '../../../../messaging/system/trace.ts';

@@ -3,7 +3,7 @@
 
 import { namesViewOf } from '../../../../actors/node/agent/network/dns/service-names.ts';
 import { Zone } from '../../../../actors/node/agent/network/dns/zone.ts';
-import type { DnsRecord } from '../../../../actors/node/drivers/dns/records.ts';
+import type { DnsRecord } from '../../../../drivers/dns/records.ts';
 import { seededRandom } from '../../../../messaging/memory/seeded-random.ts';
 import { FakeServiceView, sliceOf } from '../../../support/fake-service-view.ts';
 

@@ -2,7 +2,7 @@
 
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { HealthChecks } from '../../../../actors/node/agent/network/health/checks.ts';
-import { MemoryHealthServers } from '../../../../actors/node/drivers/health/memory.ts';
+import { MemoryHealthServers } from '../../../../drivers/health/memory.ts';
 import { ManualClock } from '../../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../../messaging/system/index.ts';
 import { FakeServiceView, sliceOf } from '../../../support/fake-service-view.ts';

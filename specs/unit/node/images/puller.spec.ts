@@ -1,10 +1,7 @@
 import { ImagePuller } from '../../../../actors/node/agent/images/puller.ts';
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { RuntimeLink } from '../../../../actors/node/agent/runtime/runtime-link.ts';
-import {
-  SimulatedRuntime,
-  type SimulatedRuntimeOptions,
-} from '../../../../actors/node/drivers/simulated/runtime.ts';
+import { SimulatedRuntime, type SimulatedRuntimeOptions } from '../../../../drivers/simulated/runtime.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { seededRandom } from '../../../../messaging/memory/seeded-random.ts';
 

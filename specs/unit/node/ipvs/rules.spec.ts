@@ -1,7 +1,7 @@
 // The choice of proxy mode, and the commands that the IPVS adapter runs, in order, against a fake machine. specs/kernel
 // tests the result in a real kernel.
-import { IpvsPacketRules } from '../../../../actors/node/drivers/network/ipvs/real-rules.ts';
-import { type ProxyChoice, selectPacketRules } from '../../../../actors/node/drivers/network/packet-rules.ts';
+import { IpvsPacketRules } from '../../../../drivers/network/ipvs/real-rules.ts';
+import { type ProxyChoice, selectPacketRules } from '../../../../drivers/network/packet-rules.ts';
 import { portRoute, routesById } from '../../../support/port-routes.ts';
 
 const BRIDGE = 'troupe0123456ab';

@@ -1,22 +1,20 @@
 // The exact ipvsadm and nftables input that is generated for Services. It is compared as text because most kernels that
 // run this spec lack ip_vs.
-import {
-  ipvsChangeScript,
-  withDrainingTargets,
-} from '../../../../actors/node/drivers/network/ipvs/change.ts';
+
+import type { PortRoute } from '../../../../actors/node/ports/proxy.ts';
+import { ipvsChangeScript, withDrainingTargets } from '../../../../drivers/network/ipvs/change.ts';
 import {
   addressChangeScript,
   ipvsDeviceName,
   parseInterfaceAddresses,
-} from '../../../../actors/node/drivers/network/ipvs/device.ts';
-import { ipvsFilterScript, parseOwnedServices } from '../../../../actors/node/drivers/network/ipvs/filter.ts';
-import { parseIpvsListing } from '../../../../actors/node/drivers/network/ipvs/listing.ts';
+} from '../../../../drivers/network/ipvs/device.ts';
+import { ipvsFilterScript, parseOwnedServices } from '../../../../drivers/network/ipvs/filter.ts';
+import { parseIpvsListing } from '../../../../drivers/network/ipvs/listing.ts';
 import {
   addressesToBind,
   buildVirtualServices,
   type Scheduler,
-} from '../../../../actors/node/drivers/network/ipvs/virtual-services.ts';
-import type { PortRoute } from '../../../../actors/node/ports/proxy.ts';
+} from '../../../../drivers/network/ipvs/virtual-services.ts';
 import { portRoute, routesById } from '../../../support/port-routes.ts';
 
 const localTarget = { ip: '10.244.1.2', port: 8080, isLocal: true };

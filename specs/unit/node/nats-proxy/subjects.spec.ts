@@ -2,7 +2,7 @@
 // and pod removal.
 
 import { ServiceSubjects } from '../../../../actors/node/agent/network/nats-proxy/subjects.ts';
-import { memoryRequests, type PodScript } from '../../../../actors/node/drivers/nats-proxy/memory.ts';
+import { memoryRequests, type PodScript } from '../../../../drivers/nats-proxy/memory.ts';
 import type { Bus } from '../../../../messaging/ports.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { KernelWorld } from '../../../support/kernel-world.ts';

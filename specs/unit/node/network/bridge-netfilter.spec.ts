@@ -1,5 +1,5 @@
 // How a node loads br_netfilter. specs/system/node-stock-machine.spec.ts sends real packets.
-import { loadBridgeNetfilter } from '../../../../actors/node/drivers/network/bridge-netfilter.ts';
+import { loadBridgeNetfilter } from '../../../../drivers/network/bridge-netfilter.ts';
 
 test.each<[string, string | undefined, string[]]>([
   ['a kernel that has it loaded', 'boot', []],

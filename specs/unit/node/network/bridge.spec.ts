@@ -1,6 +1,6 @@
 // Creating a node's bridge, which races with the CNI plugin when a pod starts first.
-import { ensureBridge } from '../../../../actors/node/drivers/network/bridge.ts';
-import type { Run } from '../../../../actors/node/drivers/network/real-routes.ts';
+import { ensureBridge } from '../../../../drivers/network/bridge.ts';
+import type { Run } from '../../../../drivers/network/real-routes.ts';
 
 const BRIDGE = { bridge: 'troupe0', podCIDR: '10.244.1.0/24' };
 

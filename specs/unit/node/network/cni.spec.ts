@@ -1,7 +1,7 @@
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { bridgeName, writeCni } from '../../../../actors/node/drivers/network/cni.ts';
-import { acquireForwarding, releaseForwarding } from '../../../../actors/node/drivers/network/forwarding.ts';
+import { bridgeName, writeCni } from '../../../../drivers/network/cni.ts';
+import { acquireForwarding, releaseForwarding } from '../../../../drivers/network/forwarding.ts';
 
 let directory: string;
 beforeEach(async () => {

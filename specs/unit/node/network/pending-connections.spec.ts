@@ -3,7 +3,7 @@ import {
   hasDroppedClients,
   hasUnacceptedConnections,
   parseListenDrops,
-} from '../../../../actors/node/drivers/network/real-pending-connections.ts';
+} from '../../../../drivers/network/real-pending-connections.ts';
 
 const HEAD =
   '  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n';

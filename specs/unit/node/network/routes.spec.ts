@@ -1,10 +1,5 @@
-import { desiredPodRoutes, nodesWithSameAddress } from '../../../../actors/node/drivers/network/routes.ts';
-import {
-  vxlanDevice,
-  vxlanGateway,
-  vxlanIdentifier,
-  vxlanMac,
-} from '../../../../actors/node/drivers/network/vxlan.ts';
+import { desiredPodRoutes, nodesWithSameAddress } from '../../../../drivers/network/routes.ts';
+import { vxlanDevice, vxlanGateway, vxlanIdentifier, vxlanMac } from '../../../../drivers/network/vxlan.ts';
 import type { Node } from '../../../../schemas/node.ts';
 
 const SELF = { node: 'n1', address: '192.168.77.11', segments: ['192.168.77.0/24'] };

@@ -1,14 +1,15 @@
 // The generated nftables input: a change to one of 1,000 Services touches only that Service. Also covers stale UDP
 // flows.
-import { nftChangeScript } from '../../../../actors/node/drivers/network/nftables/change.ts';
-import { buildTableContent, emptyContent } from '../../../../actors/node/drivers/network/nftables/content.ts';
+
+import type { PortRoute } from '../../../../actors/node/ports/proxy.ts';
+import { nftChangeScript } from '../../../../drivers/network/nftables/change.ts';
+import { buildTableContent, emptyContent } from '../../../../drivers/network/nftables/content.ts';
 import {
   mayLeaveStaleFlows,
   staleFlows,
   udpFrontendsOf,
-} from '../../../../actors/node/drivers/network/nftables/flows.ts';
-import { MemoryPacketRules } from '../../../../actors/node/drivers/proxy/memory-rules.ts';
-import type { PortRoute } from '../../../../actors/node/ports/proxy.ts';
+} from '../../../../drivers/network/nftables/flows.ts';
+import { MemoryPacketRules } from '../../../../drivers/proxy/memory-rules.ts';
 import { ManualClock, seededRandom } from '../../../../messaging/memory/index.ts';
 import { portRoute, routesById } from '../../../support/port-routes.ts';
 

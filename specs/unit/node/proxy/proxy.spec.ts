@@ -2,8 +2,8 @@
 // failures.
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { type PortConflicts, ServiceProxy } from '../../../../actors/node/agent/network/proxy/proxy.ts';
-import { MemoryPodRoutes } from '../../../../actors/node/drivers/network/memory-routes.ts';
-import { MemoryPacketRules } from '../../../../actors/node/drivers/proxy/memory-rules.ts';
+import { MemoryPodRoutes } from '../../../../drivers/network/memory-routes.ts';
+import { MemoryPacketRules } from '../../../../drivers/proxy/memory-rules.ts';
 import { ManualClock, seededRandom } from '../../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../../messaging/system/trace.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';

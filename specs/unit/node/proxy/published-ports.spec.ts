@@ -1,9 +1,7 @@
 // The ports that a node's container publishes lead to load balancers.
-import {
-  publishedPortConflicts,
-  withPublishedPorts,
-} from '../../../../actors/node/drivers/network/published-ports.ts';
+
 import type { PortRoute } from '../../../../actors/node/ports/proxy.ts';
+import { publishedPortConflicts, withPublishedPorts } from '../../../../drivers/network/published-ports.ts';
 import { route, routesOf } from '../../../support/packet-rules.ts';
 
 const balanced = (name: string, more: Partial<PortRoute> = {}) =>

@@ -1,19 +1,15 @@
 // Additions to containerd's configuration: how they are read and merged. specs/system/node-settings.spec.ts runs them.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import fc from 'fast-check';
-import { readConfigAdditions } from '../../../../actors/node/drivers/runtime/containerd/config-additions.ts';
-import { readsRegistryCredentials } from '../../../../actors/node/drivers/runtime/containerd/config-trial.ts';
+import { readConfigAdditions } from '../../../../drivers/runtime/containerd/config-additions.ts';
+import { readsRegistryCredentials } from '../../../../drivers/runtime/containerd/config-trial.ts';
 import {
   CRI,
   containerdConfig,
   containerdPaths,
   hasUserSettings,
-} from '../../../../actors/node/drivers/runtime/containerd/containerd-config.ts';
-import {
-  dottedKey,
-  tomlEntries,
-  tomlText,
-} from '../../../../actors/node/drivers/runtime/containerd/toml-entries.ts';
+} from '../../../../drivers/runtime/containerd/containerd-config.ts';
+import { dottedKey, tomlEntries, tomlText } from '../../../../drivers/runtime/containerd/toml-entries.ts';
 
 const folder = mkdtempSync('/tmp/troupe-additions-');
 afterAll(() => rmSync(folder, { recursive: true }));

@@ -2,7 +2,7 @@ import {
   containerdConfig,
   containerdPaths,
   hasUserSettings,
-} from '../../../../actors/node/drivers/runtime/containerd/containerd-config.ts';
+} from '../../../../drivers/runtime/containerd/containerd-config.ts';
 
 test('keeps all state in its own directory, and makes the first OCI runtime the default', () => {
   const text = containerdConfig(containerdPaths('/n'), {

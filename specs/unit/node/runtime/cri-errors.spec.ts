@@ -1,5 +1,5 @@
-import { runtimeError } from '../../../../actors/node/drivers/runtime/cri/cri-errors.ts';
 import { runtimeErrorKind } from '../../../../actors/node/ports/runtime.ts';
+import { runtimeError } from '../../../../drivers/runtime/cri/cri-errors.ts';
 
 test.each([
   ['ContainerStatus', 5, 'an error occurred when try to find container "x": not found', 'notFound'],

@@ -3,11 +3,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import path from 'node:path';
 import { loadPackageDefinition, Server, ServerCredentials } from '@grpc/grpc-js';
 import { loadSync, type MessageTypeDefinition } from '@grpc/proto-loader';
-import { connectCri } from '../../../../actors/node/drivers/runtime/cri/cri.ts';
 import type { RuntimeEvent } from '../../../../actors/node/ports/runtime.ts';
+import { connectCri } from '../../../../drivers/runtime/cri/cri.ts';
 import { systemClock } from '../../../../messaging/system/clock.ts';
 
-const FOLDER = path.join(process.cwd(), 'actors/node/drivers/runtime');
+const FOLDER = path.join(process.cwd(), 'drivers/runtime');
 const definition = loadSync(
   ['cri.proto', 'containerd-events.proto'].map((file) => path.join(FOLDER, file)),
   {

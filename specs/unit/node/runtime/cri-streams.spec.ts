@@ -1,5 +1,5 @@
 // Parses a command's exit code from the Status that the container runtime sends.
-import { exitCodeOf } from '../../../../actors/node/drivers/runtime/cri/cri-streams.ts';
+import { exitCodeOf } from '../../../../drivers/runtime/cri/cri-streams.ts';
 
 test.each([
   ['{"status":"Success"}', 0],

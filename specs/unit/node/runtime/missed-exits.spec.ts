@@ -1,5 +1,5 @@
 // How long containerd may take to handle an exit, before the node reports it as missed.
-import { watchMissedExits } from '../../../../actors/node/drivers/runtime/containerd/missed-exits.ts';
+import { watchMissedExits } from '../../../../drivers/runtime/containerd/missed-exits.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 
 test.each([

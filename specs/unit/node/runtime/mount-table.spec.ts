@@ -1,7 +1,8 @@
 // Which mounts of a mount table can be reached by their paths.
-import { parseMounts, visibleMounts } from '../../../../actors/node/drivers/runtime/mount-table.ts';
+
 import { computerState, diffComputerState } from '../../../../cli/demo/computer-state.ts';
 import type { ComputerProbe } from '../../../../daemon/checks/check.ts';
+import { parseMounts, visibleMounts } from '../../../../drivers/runtime/mount-table.ts';
 
 /** Each row is `ID PARENT POINT`. */
 function table(...rows: string[]): string {

@@ -2,8 +2,8 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { hasV2MemoryController } from '../../../../actors/node/drivers/runtime/cgroups/cgroups.ts';
-import { containerToWire } from '../../../../actors/node/drivers/runtime/cri/cri-shapes.ts';
+import { hasV2MemoryController } from '../../../../drivers/runtime/cgroups/cgroups.ts';
+import { containerToWire } from '../../../../drivers/runtime/cri/cri-shapes.ts';
 
 test.each([
   ['cgroup v1', undefined, {}],

@@ -2,8 +2,8 @@
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { PipeSupply } from '../../../../actors/node/drivers/runtime/containerd/pipe-supply.ts';
-import { runProgram } from '../../../../actors/node/drivers/runtime/programs.ts';
+import { PipeSupply } from '../../../../drivers/runtime/containerd/pipe-supply.ts';
+import { runProgram } from '../../../../drivers/runtime/programs.ts';
 
 let root: string;
 let run: jest.Mock;

@@ -1,8 +1,8 @@
 // The fallback from a pod's loopback to its address, with a stand-in for the runtime and a real server.
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
-import { dialAddress, withFallback } from '../../../../actors/node/drivers/runtime/cri/pod-connection.ts';
 import type { Connection } from '../../../../actors/node/ports/runtime.ts';
+import { dialAddress, withFallback } from '../../../../drivers/runtime/cri/pod-connection.ts';
 import { systemClock } from '../../../../messaging/system/index.ts';
 
 const REFUSED = 'dial tcp4 127.0.0.1:80: connect: connection refused';

@@ -3,15 +3,9 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import {
-  NO_REGISTRIES,
-  parseRegistries,
-} from '../../../../actors/node/drivers/runtime/containerd/registries-file.ts';
-import {
-  hostsFiles,
-  writeHostsFiles,
-} from '../../../../actors/node/drivers/runtime/containerd/registry-hosts.ts';
 import { parseNodeFlags } from '../../../../cli/up/node-flags.ts';
+import { NO_REGISTRIES, parseRegistries } from '../../../../drivers/runtime/containerd/registries-file.ts';
+import { hostsFiles, writeHostsFiles } from '../../../../drivers/runtime/containerd/registry-hosts.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'troupe-certs-'));

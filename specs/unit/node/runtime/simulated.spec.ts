@@ -1,13 +1,10 @@
 // Features that only the simulated runtime has: scripted containers, faults, seeds and a manual clock.
 
-import {
-  SimulatedRuntime,
-  type SimulatedRuntimeOptions,
-} from '../../../../actors/node/drivers/simulated/runtime.ts';
-import { PodAddresses } from '../../../../actors/node/drivers/simulated/runtime-addresses.ts';
-import { simulatedError } from '../../../../actors/node/drivers/simulated/runtime-errors.ts';
-import { imageReference } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import type { ContainerConfig, RuntimeEvent, SandboxConfig } from '../../../../actors/node/ports/runtime.ts';
+import { SimulatedRuntime, type SimulatedRuntimeOptions } from '../../../../drivers/simulated/runtime.ts';
+import { PodAddresses } from '../../../../drivers/simulated/runtime-addresses.ts';
+import { simulatedError } from '../../../../drivers/simulated/runtime-errors.ts';
+import { imageReference } from '../../../../drivers/simulated/runtime-images.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { seededRandom } from '../../../../messaging/memory/seeded-random.ts';
 

@@ -2,8 +2,8 @@
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { containerdPaths } from '../../../../actors/node/drivers/runtime/containerd/containerd-config.ts';
-import { recordInterruptedStarts } from '../../../../actors/node/drivers/runtime/containerd/unrecorded-starts.ts';
+import { containerdPaths } from '../../../../drivers/runtime/containerd/containerd-config.ts';
+import { recordInterruptedStarts } from '../../../../drivers/runtime/containerd/unrecorded-starts.ts';
 import { systemClock } from '../../../../messaging/system/index.ts';
 
 const CREATED =

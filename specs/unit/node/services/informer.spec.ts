@@ -3,7 +3,7 @@
 
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { ServiceInformer } from '../../../../actors/node/agent/network/services/informer.ts';
-import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
+import { MemoryFiles } from '../../../../drivers/files/memory.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { KernelWorld } from '../../../support/kernel-world.ts';
