@@ -9,9 +9,9 @@ import type { Completion, PendingRequest } from './ledger/pending.ts';
 import type { KeyRetention, RememberedReply } from './ledger/receipts.ts';
 import type { ActorLimits } from './limits.ts';
 import type { ActorEvent, ActorMessage, ActorReply } from './message.ts';
-import type { ActorRecord, AnyObject, LoadedRecord, Quarantine } from './store/record.ts';
-import type { Shape } from './store/shape.ts';
-import type { RecordCodec } from './store/versions.ts';
+import type { ActorRecord, AnyObject, LoadedRecord, Quarantine } from './store/record/record.ts';
+import type { Shape } from './store/record/shape.ts';
+import type { RecordCodec } from './store/record/versions.ts';
 
 /** Work that follows a commit, as data. */
 export interface ActorEffect {

@@ -67,7 +67,6 @@ export { hasHost } from './sharding/shard-groups.ts';
 export { isHostResponding, untilNameIsFree } from './sharding/unique-name.ts';
 export { OUTSIDE_WRITE } from './sharding/unseen-writes.ts';
 export { Waker } from './sharding/waker.ts';
-export { backlogLimits, type PastChange } from './store/backlog.ts';
 export {
   followEntries,
   headersAfter,
@@ -75,18 +74,22 @@ export {
   readEntries,
   untilCurrent,
 } from './store/bucket-reads.ts';
-export { type ClusterSettings, ensureCluster } from './store/cluster-record.ts';
-export { CompactedLog, type LogEvent } from './store/compacted-log.ts';
-export { MARK_KEY, markIn, readCompactedAt, readMark } from './store/compaction-mark.ts';
-export { Compactor } from './store/compactor.ts';
+export { MARK_KEY, markIn, readCompactedAt, readMark } from './store/compaction/compaction-mark.ts';
+export { Compactor } from './store/compaction/compactor.ts';
+export { type Erasure, eraseEntries } from './store/compaction/erasure.ts';
+export {
+  checkedRetention,
+  clusterId,
+  DEFAULT_RETENTION,
+  type FactSetting,
+  MIN_RETENTION,
+  type Retention,
+  retentionIn,
+} from './store/compaction/retention.ts';
+export { CLEANER_LIMITS, toleratedRemovals } from './store/compaction/store-age.ts';
 export { epochIn, epochStartMs, nextEpoch, withEpoch } from './store/epoch.ts';
-export { type Erasure, eraseEntries } from './store/erasure.ts';
-export type { Follower } from './store/followers.ts';
-export { succeedsWithin, throwNoLeader } from './store/freshness.ts';
-export { allowsSelection, hostView } from './store/host-view.ts';
-export type { IdleSummaryJson } from './store/idle-totals.ts';
-export { readCheckpoint } from './store/index-checkpoint.ts';
-export { IndexReader } from './store/index-reader.ts';
+export { readCheckpoint } from './store/index/index-checkpoint.ts';
+export { IndexReader } from './store/index/index-reader.ts';
 export {
   decodeTerms,
   GC_TERM,
@@ -94,10 +97,11 @@ export {
   STUCK_TERM,
   WAKE_TERM,
   wakeTerms,
-} from './store/index-terms.ts';
-export { lacksInputs, upgradable, withInputs, withPages } from './store/input-pages.ts';
-export { KeySearch } from './store/key-search.ts';
-export { isLargeByHeaders, SNAPSHOT_LIMITS } from './store/kind-size.ts';
+} from './store/index/index-terms.ts';
+export { KeySearch } from './store/index/key-search.ts';
+export { ShapeSamples } from './store/index/shape-samples.ts';
+export { objectBucket } from './store/object-bucket.ts';
+export { lacksInputs, upgradable, withInputs, withPages } from './store/pages/input-pages.ts';
 export {
   type CommittedLog,
   committedLog,
@@ -107,9 +111,9 @@ export {
   lastOfPage,
   lastPaged,
   writePages,
-} from './store/log-pages.ts';
-export { readLog } from './store/log-reader.ts';
-export { lastRemovable, removeLog, removePages, removePagesOf } from './store/log-removal.ts';
+} from './store/pages/log-pages.ts';
+export { readLog } from './store/pages/log-reader.ts';
+export { lastRemovable, removeLog, removePages, removePagesOf } from './store/pages/log-removal.ts';
 export {
   type LogPage,
   positionsOf,
@@ -118,10 +122,10 @@ export {
   slotsOf,
   withFirst,
   withLast,
-} from './store/log-runs.ts';
-export type { Move } from './store/moves.ts';
-export { objectBucket } from './store/object-bucket.ts';
-export { isLogKey, ownerOfPage, pageKindOf } from './store/pages.ts';
+} from './store/pages/log-runs.ts';
+export { isLogKey, ownerOfPage, pageKindOf } from './store/pages/pages.ts';
+export { RecentCache } from './store/recent.ts';
+export { type ClusterSettings, ensureCluster } from './store/record/cluster-record.ts';
 export {
   deletePlainRecord,
   listPlainRecords,
@@ -129,8 +133,7 @@ export {
   readPlainRecord,
   updatePlainRecord,
   writePlainRecord,
-} from './store/plain-records.ts';
-export { RecentCache } from './store/recent.ts';
+} from './store/record/plain-records.ts';
 export {
   type ActorRecord,
   type ActorState,
@@ -175,26 +178,15 @@ export {
   type StuckCause,
   type StuckSource,
   type Visits,
-} from './store/record.ts';
-export { renameFields } from './store/rename-fields.ts';
-export {
-  checkedRetention,
-  clusterId,
-  DEFAULT_RETENTION,
-  type FactSetting,
-  MIN_RETENTION,
-  type Retention,
-  retentionIn,
-} from './store/retention.ts';
-export type { MachineShape, Shape } from './store/shape.ts';
-export { ShapeSamples } from './store/shape-samples.ts';
+} from './store/record/record.ts';
+export { renameFields } from './store/record/rename-fields.ts';
+export type { MachineShape, Shape } from './store/record/shape.ts';
 export {
   inputPagesOf,
   type LargeInput,
   type SharedForm,
   type Tags,
-} from './store/shared-values.ts';
-export { CLEANER_LIMITS, toleratedRemovals } from './store/store-age.ts';
+} from './store/record/shared-values.ts';
 export {
   ownerOfPosition,
   POSITION_KIND,
@@ -202,7 +194,7 @@ export {
   positionId,
   positionRecord,
   type StreamPosition,
-} from './store/stream-positions.ts';
+} from './store/record/stream-positions.ts';
 export {
   downgradeRecord,
   inNewestVersion,
@@ -214,9 +206,17 @@ export {
   upgradeRecord,
   upOnly,
   versionOf,
-} from './store/versions.ts';
-export { View } from './store/view.ts';
-export { type Change, type EntryOf, isChangeOf, pluralOf, ViewEntry } from './store/view-entry.ts';
+} from './store/record/versions.ts';
+export { backlogLimits, type PastChange } from './store/view/backlog.ts';
+export { CompactedLog, type LogEvent } from './store/view/compacted-log.ts';
+export type { Follower } from './store/view/followers.ts';
+export { succeedsWithin, throwNoLeader } from './store/view/freshness.ts';
+export { allowsSelection, hostView } from './store/view/host-view.ts';
+export type { IdleSummaryJson } from './store/view/idle-totals.ts';
+export { isLargeByHeaders, SNAPSHOT_LIMITS } from './store/view/kind-size.ts';
+export type { Move } from './store/view/moves.ts';
+export { View } from './store/view/view.ts';
+export { type Change, type EntryOf, isChangeOf, pluralOf, ViewEntry } from './store/view/view-entry.ts';
 export { WriteFailures } from './store/write-failures.ts';
 export { ActorCounts } from './telemetry/actor-counts.ts';
 export { actorAttributes, objectAttributes, stateName } from './telemetry/actor-spans.ts';

@@ -1,14 +1,14 @@
 // Competing indexers crash and stall while actors are written, entries are deleted and tombstones are compacted.
 // Each term keeps its entry or a write after the checkpoint, and every look-up finds it.
 import { RUNTIME_LIMITS } from '../../actors/runtime/limits.ts';
-import { Compaction } from '../../actors/runtime/store/compaction.ts';
-import { advanceMark } from '../../actors/runtime/store/compaction-mark.ts';
-import { readCheckpoint } from '../../actors/runtime/store/index-checkpoint.ts';
-import { IndexReader } from '../../actors/runtime/store/index-reader.ts';
-import { encodeTerms, indexedOf } from '../../actors/runtime/store/index-terms.ts';
-import { IndexWriter } from '../../actors/runtime/store/index-writer.ts';
-import { Indexer } from '../../actors/runtime/store/indexer.ts';
-import { MISSING_HEADER_LIMITS } from '../../actors/runtime/store/missing-headers.ts';
+import { Compaction } from '../../actors/runtime/store/compaction/compaction.ts';
+import { advanceMark } from '../../actors/runtime/store/compaction/compaction-mark.ts';
+import { readCheckpoint } from '../../actors/runtime/store/index/index-checkpoint.ts';
+import { IndexReader } from '../../actors/runtime/store/index/index-reader.ts';
+import { encodeTerms, indexedOf } from '../../actors/runtime/store/index/index-terms.ts';
+import { IndexWriter } from '../../actors/runtime/store/index/index-writer.ts';
+import { Indexer } from '../../actors/runtime/store/index/indexer.ts';
+import { MISSING_HEADER_LIMITS } from '../../actors/runtime/store/index/missing-headers.ts';
 import { SimCluster } from '../../lab/sim/cluster.ts';
 import type { SimProcess } from '../../lab/sim/process.ts';
 import { encode } from '../../messaging/envelope.ts';

@@ -2,7 +2,7 @@
 // the actors, and none gets a second message, so only the index can wake them. All must finish.
 import { assign, createMachine, fromPromise } from 'xstate';
 import { Waker } from '../../actors/runtime/index.ts';
-import { Compactor } from '../../actors/runtime/store/compactor.ts';
+import { Compactor } from '../../actors/runtime/store/compaction/compactor.ts';
 import { type Standalone, startStandalone } from '../../actors/user-kinds/standalone.ts';
 import { defineKind } from '../../index.ts';
 import { SimCluster } from '../../lab/sim/cluster.ts';

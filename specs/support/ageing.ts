@@ -1,6 +1,6 @@
 // Compacts a running cluster's store at once, as its compactor would after the retention and the grace period.
 import { RUNTIME_LIMITS } from '../../actors/runtime/limits.ts';
-import { Compaction } from '../../actors/runtime/store/compaction.ts';
+import { Compaction } from '../../actors/runtime/store/compaction/compaction.ts';
 import type { World } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 

@@ -1,6 +1,6 @@
 // Ages a store, and makes the cleaner's copies at a moment of the spec's choice.
 import type { JetStreamClient } from '@nats-io/jetstream';
-import { plainRecord } from '../../actors/runtime/store/plain-records.ts';
+import { plainRecord } from '../../actors/runtime/store/record/plain-records.ts';
 import { inParallel } from '../../messaging/parallel.ts';
 import type { Bucket } from '../../messaging/ports.ts';
 

@@ -80,7 +80,7 @@ const DEFINITION = [
   'actors/resources/definition/definition.ts ActorDefinition',
   'actors/machines/definition/definition.ts ControllerDefinition',
   'actors/machines/definition/definition.ts CommonDefinition',
-  'actors/runtime/store/versions.ts RecordCodec',
+  'actors/runtime/store/record/versions.ts RecordCodec',
 ];
 const TARGET = ['library/nats-target.ts NatsTarget', 'messaging/nats/settings.ts NatsSettings'];
 const CODE = ['lab/sim/user-code.ts RunCode', 'lab/sim/user-code.ts UserCode'];
@@ -112,7 +112,7 @@ const SECTIONS: readonly Section[] = [
   },
   { title: 'withRetry', table: RETRY_OPTIONS, types: ['actors/machines/invocations/retry.ts RetryPolicy'] },
   { title: 'askActor', table: ASK_INPUT, types: ['actors/machines/outbox/ask-actor.ts AskInput'] },
-  { title: 'publish', table: PUBLISH_OPTIONS, types: ['actors/runtime/store/record.ts Publication'] },
+  { title: 'publish', table: PUBLISH_OPTIONS, types: ['actors/runtime/store/record/record.ts Publication'] },
   {
     title: 'renameStates',
     table: RENAME_STATES_OPTIONS,

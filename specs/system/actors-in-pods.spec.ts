@@ -9,8 +9,8 @@ import { connect, credsAuthenticator, type NatsConnection } from '@nats-io/trans
 import { build } from 'esbuild';
 import { parseAllDocuments } from 'yaml';
 import { identityProblem } from '../../actors/access/service-account/pod-identity.ts';
-import { expireMarks } from '../../actors/runtime/store/expired-marks.ts';
-import { decodeTombstone } from '../../actors/runtime/store/record.ts';
+import { expireMarks } from '../../actors/runtime/store/compaction/expired-marks.ts';
+import { decodeTombstone } from '../../actors/runtime/store/record/record.ts';
 import { encodeParts } from '../../actors/user-kinds/hosting/protocol.ts';
 import { readComputerInfo } from '../../drivers/computer/real-computer.ts';
 import { connectNats } from '../../messaging/nats/index.ts';

@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { createMachine } from 'xstate';
-import { clusterId } from '../../actors/runtime/store/retention.ts';
+import { clusterId } from '../../actors/runtime/store/compaction/retention.ts';
 import { serverProcesses } from '../../daemon/supervision/roles.ts';
 import { type Cluster, type ClusterOptions, startCluster, startNatsServer } from '../../index.ts';
 import { defineKind, serve } from '../../library/actors/index.ts';

@@ -1,7 +1,7 @@
 // A store that reaches a limit of NATS rejects writes at once, accepts deletions, and recovers without a restart.
 import { connect } from '@nats-io/transport-node';
 import { encodeRecord, plainRecord } from '../../actors/runtime/index.ts';
-import { RESERVE_KEY } from '../../actors/runtime/store/reserve.ts';
+import { RESERVE_KEY } from '../../actors/runtime/store/compaction/reserve.ts';
 import { type Cluster, startCluster } from '../../library/cluster.ts';
 import { isStoreFull } from '../../messaging/buckets.ts';
 import { connectNats } from '../../messaging/nats/index.ts';

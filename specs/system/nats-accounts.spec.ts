@@ -3,7 +3,7 @@
 
 import type { AccountLimits, JetStreamLimits, NatsLimits, UserLimits } from '@nats-io/jwt';
 import { publishOnce } from '../../actors/machines/outbox/publisher.ts';
-import { RESERVE_KEY } from '../../actors/runtime/store/reserve.ts';
+import { RESERVE_KEY } from '../../actors/runtime/store/compaction/reserve.ts';
 import { accountChecks } from '../../cli/doctor/account-checks.ts';
 import { restoreMissingStreams } from '../../daemon/store/restore-streams.ts';
 import { connectNats, silentTrace, startCluster, systemClock, systemRandom } from '../../index.ts';

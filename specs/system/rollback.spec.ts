@@ -3,7 +3,7 @@ import { execFile, execFileSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { objectBucket, RUNTIME_LIMITS, readMark } from '../../actors/runtime/index.ts';
-import { Compaction } from '../../actors/runtime/store/compaction.ts';
+import { Compaction } from '../../actors/runtime/store/compaction/compaction.ts';
 import { connectNats, silentTrace, systemClock, systemRandom } from '../../index.ts';
 import { npmEnvironment } from '../support/installed-package.ts';
 import { JETSTREAM, userNats } from '../support/user-nats.ts';

@@ -5,8 +5,8 @@ import { credsAuthenticator, connect as dial, type NatsConnection } from '@nats-
 import { assign, createMachine, sendTo } from 'xstate';
 import { consumerOf } from '../../actors/machines/index.ts';
 import { listPlainRecords } from '../../actors/runtime/index.ts';
-import { headId } from '../../actors/runtime/store/log-pages.ts';
-import { pageId } from '../../actors/runtime/store/request-pages.ts';
+import { headId } from '../../actors/runtime/store/pages/log-pages.ts';
+import { pageId } from '../../actors/runtime/store/pages/request-pages.ts';
 import { ATTEMPT_MS, ClusterLink } from '../../actors/user-kinds/hosting/cluster-link.ts';
 import { encodeParts, type Operation } from '../../actors/user-kinds/hosting/protocol.ts';
 import { relayedConsumers } from '../../actors/user-kinds/hosting/stream-relay.ts';

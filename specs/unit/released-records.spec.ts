@@ -3,8 +3,8 @@
 import { readFileSync } from 'node:fs';
 import { DEFINITIONS } from '../../actors/host.ts';
 import { stateOf } from '../../actors/machines/index.ts';
-import { decodeRecord } from '../../actors/runtime/store/record.ts';
-import { downgradeRecord, newestVersion, upgradeRecord } from '../../actors/runtime/store/versions.ts';
+import { decodeRecord } from '../../actors/runtime/store/record/record.ts';
+import { downgradeRecord, newestVersion, upgradeRecord } from '../../actors/runtime/store/record/versions.ts';
 import { REPEAT_MS } from '../../actors/workload/batches.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import { HeartbeatWorld } from '../support/heartbeat-world.ts';

@@ -13,7 +13,7 @@ import {
   type StoredOutbox,
 } from '../../runtime/index.ts';
 
-declare module '../../runtime/store/record.ts' {
+declare module '../../runtime/store/record/record.ts' {
   interface ObjectTypes {
     '*': KubeObject;
   }

@@ -3,7 +3,7 @@ import type { Kinds, PlainKinds } from '../../../schemas/kind-types.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { ActorRecord } from '../../runtime/index.ts';
 
-declare module '../../runtime/store/record.ts' {
+declare module '../../runtime/store/record/record.ts' {
   interface ObjectTypes extends Kinds, PlainKinds {}
 }
 

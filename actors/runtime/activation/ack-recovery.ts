@@ -2,7 +2,7 @@
 import type { Timer } from '../../../messaging/ports.ts';
 import { MAX_ACKS, stampOf } from '../ledger/deliveries.ts';
 import { FORGET } from '../message.ts';
-import { type NamedSender, namedSenders, readAcks } from '../store/lost-acks.ts';
+import { type NamedSender, namedSenders, readAcks } from '../store/record/lost-acks.ts';
 import type { ActiveActor } from './cached-record.ts';
 
 /** An ack normally arrives well within this time, so that no sender's record is read. */

@@ -47,7 +47,7 @@ import {
   UPGRADE,
   WAKE,
 } from '../message.ts';
-import type { ActorRecord, CommittedFact, LoadedRecord } from '../store/record.ts';
+import type { ActorRecord, CommittedFact, LoadedRecord } from '../store/record/record.ts';
 import { commitAttributes, messageSpan } from '../telemetry/actor-spans.ts';
 import type { ActivationHost, ActorKind } from './activation-host.ts';
 import { CachedRecord } from './cached-record.ts';

@@ -16,11 +16,10 @@ import {
   smallestOutcomes,
   withoutReceiptReply,
 } from '../ledger/outcomes.ts';
-import { MARK_KEY, markIn } from '../store/compaction-mark.ts';
-import { inStoredFormat } from '../store/format-7.ts';
-import { throwNoLeader } from '../store/freshness.ts';
-import { encodeTerms, type Indexed, indexedOf } from '../store/index-terms.ts';
-import { withInputs } from '../store/input-pages.ts';
+import { MARK_KEY, markIn } from '../store/compaction/compaction-mark.ts';
+import { encodeTerms, type Indexed, indexedOf } from '../store/index/index-terms.ts';
+import { withInputs } from '../store/pages/input-pages.ts';
+import { inStoredFormat } from '../store/record/format-7.ts';
 import {
   type ActorRecord,
   decodeRecord,
@@ -31,14 +30,14 @@ import {
   isErasure,
   type LoadedRecord,
   objectRevisionOf,
-} from '../store/record.ts';
+} from '../store/record/record.ts';
 import {
   type InputPage,
   inputPagesOf,
   type LargeInput,
   withoutInputs,
   withValueAt,
-} from '../store/shared-values.ts';
+} from '../store/record/shared-values.ts';
 import {
   downgradeRecord,
   newestVersion,
@@ -46,7 +45,8 @@ import {
   type RecordCodec,
   upgradeRecord,
   versionOf,
-} from '../store/versions.ts';
+} from '../store/record/versions.ts';
+import { throwNoLeader } from '../store/view/freshness.ts';
 import type { ActivationHost, ActorKind } from './activation-host.ts';
 import { commit } from './commit.ts';
 import { PagedInputs } from './paged-inputs.ts';

@@ -7,7 +7,7 @@ import type { Timer } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Behavior } from '../behavior.ts';
 import { DEFAULT_LIMITS } from '../limits.ts';
-import { newestVersion, type ReadableVersions } from '../store/versions.ts';
+import { newestVersion, type ReadableVersions } from '../store/record/versions.ts';
 import { ActorCounts } from '../telemetry/actor-counts.ts';
 import { Activation } from './activation.ts';
 import type { ActivationHost, ActorKind } from './activation-host.ts';

@@ -1,7 +1,7 @@
 // Tracks the highest revision (fence) that each sender has used. A message with a lower one comes from a former owner
 // and is rejected. Fences are stored in the record, and kept here for senders whose messages changed nothing.
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ActorRecord } from '../store/record.ts';
+import type { ActorRecord } from '../store/record/record.ts';
 
 /** The number of senders kept in memory, in addition to those in the record. The least recently seen is evicted. */
 const MAX_SENDERS = 256;

@@ -13,19 +13,19 @@ import {
 } from '../ledger/outcomes.ts';
 import { storedTypeOf } from '../ledger/request-shape.ts';
 import type { ActorMessage } from '../message.ts';
-import { readMark } from '../store/compaction-mark.ts';
-import { inStoredFormat } from '../store/format-7.ts';
-import { encodeTerms, type IndexRules, indexedOf, isIndexed } from '../store/index-terms.ts';
-import { removeInputs, withInputs } from '../store/input-pages.ts';
+import { readMark } from '../store/compaction/compaction-mark.ts';
+import { encodeTerms, type IndexRules, indexedOf, isIndexed } from '../store/index/index-terms.ts';
+import { removeInputs, withInputs } from '../store/pages/input-pages.ts';
+import { inStoredFormat } from '../store/record/format-7.ts';
 import {
   type ActorRecord,
   encodeRecord,
   encodeTombstone,
   recordIn,
   type Tombstone,
-} from '../store/record.ts';
-import { inputPagesOf } from '../store/shared-values.ts';
-import { pluralOf } from '../store/view-entry.ts';
+} from '../store/record/record.ts';
+import { inputPagesOf } from '../store/record/shared-values.ts';
+import { pluralOf } from '../store/view/view-entry.ts';
 import type { ActivationHost } from './activation-host.ts';
 import { outcomesIn } from './cached-record.ts';
 import { commit } from './commit.ts';

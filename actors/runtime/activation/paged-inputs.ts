@@ -4,9 +4,9 @@
 import { inParallel } from '../../../messaging/parallel.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { groupBy } from '../../../schemas/group-by.ts';
-import { removeInputs, writeInput } from '../store/input-pages.ts';
-import { PARALLEL_PAGES, type PageHost } from '../store/pages.ts';
-import type { InputPage, LargeInput } from '../store/shared-values.ts';
+import { removeInputs, writeInput } from '../store/pages/input-pages.ts';
+import { PARALLEL_PAGES, type PageHost } from '../store/pages/pages.ts';
+import type { InputPage, LargeInput } from '../store/record/shared-values.ts';
 
 export class PagedInputs {
   private readonly host: PageHost;

@@ -34,7 +34,7 @@ import {
   storedTypeOf,
 } from '../ledger/request-shape.ts';
 import { type ActorMessage, type ActorReply, DELETE, REFUSED, type Term, termOfKey } from '../message.ts';
-import { type AnyObject, objectRevisionOf } from '../store/record.ts';
+import { type AnyObject, objectRevisionOf } from '../store/record/record.ts';
 import type { ActiveActor } from './cached-record.ts';
 import { ReceiptPages } from './receipt-pages.ts';
 import { completionInVersion, repeatedReply } from './repeated-requests.ts';

@@ -18,8 +18,8 @@ import {
   usageOf,
 } from '../ledger/receipts.ts';
 import type { Term } from '../message.ts';
-import { readPlainRecord, writePlainRecord } from '../store/plain-records.ts';
-import { pageId, receiptPage } from '../store/request-pages.ts';
+import { pageId, receiptPage } from '../store/pages/request-pages.ts';
+import { readPlainRecord, writePlainRecord } from '../store/record/plain-records.ts';
 import type { ActiveActor } from './cached-record.ts';
 import { ReceiptIndex, termOf } from './receipt-index.ts';
 

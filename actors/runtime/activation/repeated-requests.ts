@@ -11,9 +11,14 @@ import type { Duplicate } from '../ledger/ledger.ts';
 import type { CurrentRequest, GroupedRequest } from '../ledger/outcomes.ts';
 import { digestOfJson, formOf, refusalOfOtherType, SENT } from '../ledger/request-shape.ts';
 import { type ActorMessage, type ActorReply, CREATE, DELETE, REFUSED } from '../message.ts';
-import { upgradable } from '../store/input-pages.ts';
-import { type ActorRecord, decodeRecord, decodeTombstone, type LoadedRecord } from '../store/record.ts';
-import { inNewestVersion } from '../store/versions.ts';
+import { upgradable } from '../store/pages/input-pages.ts';
+import {
+  type ActorRecord,
+  decodeRecord,
+  decodeTombstone,
+  type LoadedRecord,
+} from '../store/record/record.ts';
+import { inNewestVersion } from '../store/record/versions.ts';
 import type { ActivationHost } from './activation-host.ts';
 import type { ActiveActor } from './cached-record.ts';
 

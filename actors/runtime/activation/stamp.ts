@@ -2,7 +2,7 @@
 
 import { usernameOf } from '../../../messaging/user-header.ts';
 import type { ActorMessage } from '../message.ts';
-import type { ActorRecord, ActorState } from '../store/record.ts';
+import type { ActorRecord, ActorState } from '../store/record/record.ts';
 
 /** The maximum number of fences in a record. The lowest are dropped first. */
 const MAX_FENCES = 32;

@@ -7,7 +7,7 @@ import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { World } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { preciseTimestamp } from '../../../schemas/time.ts';
-import type { CommittedFact, LoadedRecord } from '../store/record.ts';
+import type { CommittedFact, LoadedRecord } from '../store/record/record.ts';
 
 /** The effect that publishes a fact. Its parameters are a {@link CommittedFact}. */
 export const ANNOUNCE = 'announce';

@@ -5,10 +5,15 @@ import { FactLog, type FactLogLimits } from '../../../messaging/fact-log.ts';
 import type { Bucket, Bus } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
-import { readPlainRecord, updatePlainRecord } from '../store/plain-records.ts';
-import type { ActorRecord, CommittedFact, RecordOf } from '../store/record.ts';
-import { checkedRetention, clusterId, type FactSetting, type Retention } from '../store/retention.ts';
-import type { View } from '../store/view.ts';
+import {
+  checkedRetention,
+  clusterId,
+  type FactSetting,
+  type Retention,
+} from '../store/compaction/retention.ts';
+import { readPlainRecord, updatePlainRecord } from '../store/record/plain-records.ts';
+import type { ActorRecord, CommittedFact, RecordOf } from '../store/record/record.ts';
+import type { View } from '../store/view/view.ts';
 import { ANNOUNCE, factName } from './facts.ts';
 
 const DEFAULT_LIMITS: FactLogLimits = { maxAgeMs: 24 * 3_600_000, maxBytes: 256 * 2 ** 20 };

@@ -4,7 +4,7 @@ import { decode } from '../../../messaging/envelope.ts';
 import type { Message } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { RELEASE } from '../../../schemas/version.ts';
-import type { ReadableVersions } from '../store/versions.ts';
+import type { ReadableVersions } from '../store/record/versions.ts';
 import type { HostIncarnation } from './unique-name.ts';
 
 /** By shard, the release whose hosts shall own it. The highest `order` in any heartbeat counts. */

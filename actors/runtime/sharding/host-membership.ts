@@ -16,7 +16,7 @@ import { encode } from '../../../messaging/envelope.ts';
 import type { Bus, Clock, Message, Subscription, Trace } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import type { RuntimeLimits } from '../limits.ts';
-import type { ReadableVersions } from '../store/versions.ts';
+import type { ReadableVersions } from '../store/record/versions.ts';
 import { type HostHeartbeat, heartbeatIn, releaseFields } from './heartbeat.ts';
 import { isUnsubscribed } from './host-pings.ts';
 import { isNewerIncarnation } from './unique-name.ts';

@@ -9,12 +9,12 @@ import type { Catalog } from '../activation/catalog.ts';
 import type { Release } from '../behavior.ts';
 import type { RuntimeLimits } from '../limits.ts';
 import { type ActorReply, hostMessage, WAKE } from '../message.ts';
-import type { IndexReader } from '../store/index-reader.ts';
-import type { ActorRecord } from '../store/record.ts';
-import { shapeDigest } from '../store/shape.ts';
-import { OTHERS, type Pass, SAMPLE_LIMITS, type Sample, ShapeSamples } from '../store/shape-samples.ts';
-import { versionOf } from '../store/versions.ts';
-import type { View } from '../store/view.ts';
+import type { IndexReader } from '../store/index/index-reader.ts';
+import { OTHERS, type Pass, SAMPLE_LIMITS, type Sample, ShapeSamples } from '../store/index/shape-samples.ts';
+import type { ActorRecord } from '../store/record/record.ts';
+import { shapeDigest } from '../store/record/shape.ts';
+import { versionOf } from '../store/record/versions.ts';
+import type { View } from '../store/view/view.ts';
 
 /** The number of actors that are upgraded concurrently. */
 const BATCH = 64;

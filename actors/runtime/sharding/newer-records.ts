@@ -4,7 +4,7 @@
 import type { Clock, Trace } from '../../../messaging/ports.ts';
 import { poll } from '../../../messaging/retry.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { StoredVersions } from '../store/versions.ts';
+import type { StoredVersions } from '../store/record/versions.ts';
 import type { HostMembership } from './host-membership.ts';
 
 const POLL_MS = 100;

@@ -5,7 +5,7 @@ import { type ActorId, idOfKey, keyOf, shardOf } from '../../../messaging/identi
 import type { Subscription } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { type ActorMessage, hostMessage, WAKE } from '../message.ts';
-import type { ActorRecord } from '../store/record.ts';
+import type { ActorRecord } from '../store/record/record.ts';
 import type { Deadlines } from '../timers/deadlines.ts';
 import { IdleUpgrades, type UpgradeHost } from './idle-upgrades.ts';
 

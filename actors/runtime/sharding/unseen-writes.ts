@@ -7,8 +7,8 @@ import { inParallel } from '../../../messaging/parallel.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import type { Catalog } from '../activation/catalog.ts';
-import type { View } from '../store/view.ts';
-import { type Change, readEntry } from '../store/view-entry.ts';
+import type { View } from '../store/view/view.ts';
+import { type Change, readEntry } from '../store/view/view-entry.ts';
 
 /** Tells an owner that another host has written the record. An owner that follows the kind reconciles. */
 export const OUTSIDE_WRITE = { type: 'actor.reconcile', cause: 'outside-write' } as const;

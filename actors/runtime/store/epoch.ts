@@ -2,7 +2,7 @@
 // revisions are above those of earlier epochs. It is stored in the cluster record. Pure.
 import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import type { RecordOf } from './record.ts';
+import type { RecordOf } from './record/record.ts';
 
 export interface Epoch {
   /** Identifies the epoch. Its revisions are higher, and those of earlier epochs are lower. */

@@ -25,12 +25,12 @@ import type {
 import { updateWithRetry } from '../../../messaging/retry.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import { readMark } from './compaction-mark.ts';
+import { readMark } from './compaction/compaction-mark.ts';
+import { clusterId } from './compaction/retention.ts';
 import { EPOCH_GAP, epochIn, FIRST_EPOCH, inEpoch, nextEpoch, withEpoch } from './epoch.ts';
-import { readPlainRecord, writePlainRecord } from './plain-records.ts';
 import { RecentCache } from './recent.ts';
-import { decodeRecord, type RecordOf } from './record.ts';
-import { clusterId } from './retention.ts';
+import { readPlainRecord, writePlainRecord } from './record/plain-records.ts';
+import { decodeRecord, type RecordOf } from './record/record.ts';
 
 /** A newly elected leader can lack a write for a moment, so a missing one is looked up again after this time. */
 const SECOND_LOOK_MS = 250;

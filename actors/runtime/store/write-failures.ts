@@ -3,7 +3,7 @@
 import { isStoreFull } from '../../../messaging/buckets.ts';
 import type { World } from '../../../messaging/ports.ts';
 import { hasCode } from '../../../schemas/errors.ts';
-import type { View } from './view.ts';
+import type { View } from './view/view.ts';
 
 const MIN_FAILURES = 3;
 /** A leader election usually ends sooner. A full store is reported at once. */

@@ -8,7 +8,7 @@ import {
   type Tracer,
 } from '../../../messaging/telemetry/tracer.ts';
 import type { ActorMessage } from '../message.ts';
-import type { ActorRecord } from '../store/record.ts';
+import type { ActorRecord } from '../store/record/record.ts';
 
 export function objectAttributes({ plural, namespace, name }: ActorId): SpanAttributes {
   return {

@@ -3,7 +3,7 @@ import type { LoggedMessage } from '../../../messaging/inspection.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { usernameOf } from '../../../messaging/user-header.ts';
 import type { ActorMessage, ActorReply } from '../message.ts';
-import type { LoadedRecord } from '../store/record.ts';
+import type { LoadedRecord } from '../store/record/record.ts';
 
 /** At this size the older half is discarded. */
 const MAX_ENTRIES = 20_000;

@@ -2,7 +2,7 @@
 // time is ahead of the local clock, each deadline keeps the delay that it had at the commit. So a clock that was ahead,
 // or that has since been set back, does not postpone deadlines.
 
-import type { ActorState } from '../store/record.ts';
+import type { ActorState } from '../store/record/record.ts';
 
 type StoredDeadlines = Pick<ActorState, 'deadlines' | 'storedAt'>;
 

@@ -4,8 +4,8 @@
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { type ActorEvent, type ActorReply, DEADLINE } from '../message.ts';
-import type { WaitingActor } from '../store/idle-records.ts';
-import { type ActorRecord, type ActorState, isPending } from '../store/record.ts';
+import { type ActorRecord, type ActorState, isPending } from '../store/record/record.ts';
+import type { WaitingActor } from '../store/view/idle-records.ts';
 import { BacklogDelay } from './backlog-delay.ts';
 import { ClockSteps } from './clock-steps.ts';
 import { Timers } from './timers.ts';

@@ -1,5 +1,5 @@
 // Makes the cleaner's copies. The cleaner takes only old records, so this copies young ones, which others are using.
-import { RESERVE_KEY } from '../../../actors/runtime/store/reserve.ts';
+import { RESERVE_KEY } from '../../../actors/runtime/store/compaction/reserve.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { pick } from '../generated-releases.ts';
 import type { Journal } from './journal.ts';

@@ -5,7 +5,7 @@ import { releaseOf } from '../../../actors/machines/lifecycle/release.ts';
 import { needsUpgradeNow } from '../../../actors/machines/lifecycle/upgrade-record.ts';
 import { activeMachines } from '../../../actors/machines/xstate/declarations.ts';
 import { REPORT } from '../../../actors/machines/xstate/protocol.ts';
-import { downgradeRecord, upgradeRecord } from '../../../actors/runtime/store/versions.ts';
+import { downgradeRecord, upgradeRecord } from '../../../actors/runtime/store/record/versions.ts';
 import { defineKind } from '../../../library/actors/index.ts';
 import { type Dice, machineOf, type Node } from './chart.ts';
 

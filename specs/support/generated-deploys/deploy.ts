@@ -2,7 +2,7 @@
 import { shapeText, UpgradeNeeded } from '../../../actors/machines/index.ts';
 import { canAllWait, canUpgradeAll } from '../../../actors/machines/lifecycle/upgrade-shape.ts';
 import { publishedRelease } from '../../../actors/resources/kinds/published-release.ts';
-import { shapeOf } from '../../../actors/runtime/store/shape.ts';
+import { shapeOf } from '../../../actors/runtime/store/record/shape.ts';
 import { renameInvokes, renameStates, renameTimers } from '../../../library/actors/index.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { Actor, type Release, releaseFor, underXstate } from './actor.ts';

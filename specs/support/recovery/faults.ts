@@ -1,9 +1,9 @@
 // The passing faults of the recovery spec. Each resolves when it has passed.
 import { decodeRecord } from '../../../actors/runtime/index.ts';
-import { AUDIT_LIMITS } from '../../../actors/runtime/store/index-audit.ts';
-import { entryKey } from '../../../actors/runtime/store/index-entries.ts';
-import { WAKE_TERM } from '../../../actors/runtime/store/index-terms.ts';
-import { CHECKPOINT_LIMITS } from '../../../actors/runtime/store/indexer.ts';
+import { AUDIT_LIMITS } from '../../../actors/runtime/store/index/index-audit.ts';
+import { entryKey } from '../../../actors/runtime/store/index/index-entries.ts';
+import { WAKE_TERM } from '../../../actors/runtime/store/index/index-terms.ts';
+import { CHECKPOINT_LIMITS } from '../../../actors/runtime/store/index/indexer.ts';
 import { injectLimits } from '../limits.ts';
 import type { Reminders } from './reminders.ts';
 import { OBJECTS, type Site } from './site.ts';

@@ -1,6 +1,6 @@
 // A user loses read access when their binding is deleted: immediately if the store is reachable, and after a short
 // delay otherwise.
-import { RECENT_MS } from '../../../actors/runtime/store/freshness.ts';
+import { RECENT_MS } from '../../../actors/runtime/store/view/freshness.ts';
 import { UserCredentials } from '../../../daemon/signing/user-credentials.ts';
 import { authorizeRequest, checkAccess } from '../../../gateway/permission.ts';
 import type { IncomingMessage } from '../../../gateway/server.ts';

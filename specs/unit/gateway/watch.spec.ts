@@ -1,7 +1,7 @@
 // Watches over HTTPS and WebSockets: every change once and in order, from the requested resourceVersion until the timeout.
 import { on, once } from 'node:events';
 import { Readable } from 'node:stream';
-import { Backlog } from '../../../actors/runtime/store/backlog.ts';
+import { Backlog } from '../../../actors/runtime/store/view/backlog.ts';
 import { newClientCertificate } from '../../../daemon/nats-server/certificate.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type ClusterGateway, type OpenReply, startSpecGateway } from '../../support/gateway.ts';

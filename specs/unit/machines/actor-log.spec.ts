@@ -3,8 +3,8 @@
 import { createMachine } from 'xstate';
 import { LOG_LIMITS } from '../../../actors/machines/record/stored-log.ts';
 import { isLogKey } from '../../../actors/runtime/index.ts';
-import { LogSweep } from '../../../actors/runtime/store/log-removal.ts';
 import { ObjectBucket } from '../../../actors/runtime/store/object-bucket.ts';
+import { LogSweep } from '../../../actors/runtime/store/pages/log-removal.ts';
 import { objectsPage, scanPage } from '../../../actors/user-kinds/hosting/feed-handler.ts';
 import { defineLog } from '../../../index.ts';
 import { seededRandom } from '../../../messaging/memory/seeded-random.ts';

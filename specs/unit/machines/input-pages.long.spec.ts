@@ -1,7 +1,7 @@
 // A large input that repeats nothing is stored in a page while its invocation runs, which users' code cannot tell.
 import { assign, createMachine, fromPromise } from 'xstate';
 import { isLogKey, objectBucket } from '../../../actors/runtime/index.ts';
-import { LogSweep } from '../../../actors/runtime/store/log-removal.ts';
+import { LogSweep } from '../../../actors/runtime/store/pages/log-removal.ts';
 import { requestRollback } from '../../../client/actor-rollback.ts';
 import { defineKind, withRetry } from '../../../index.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';

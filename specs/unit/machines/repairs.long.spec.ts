@@ -2,7 +2,7 @@
 // generates the bugs that `retry` must repair.
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
 import { QUEUE_LIMITS } from '../../../actors/resources/operations/letter-queue.ts';
-import { advanceMark } from '../../../actors/runtime/store/compaction-mark.ts';
+import { advanceMark } from '../../../actors/runtime/store/compaction/compaction-mark.ts';
 import { PER_KIND } from '../../../actors/user-kinds/dead-letters/retention.ts';
 import { actorOf, askActor, defineKind, invocationOf, refuse, withRetry } from '../../../index.ts';
 import { defineHandlers, defineLog, serve } from '../../../library/actors/index.ts';

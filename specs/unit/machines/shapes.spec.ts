@@ -1,7 +1,7 @@
 // generated-deploys compares the upgrade of each shape with that of its record.
 import { isSelfContained } from '../../../actors/machines/definition/kind-functions.ts';
 import { shapeText } from '../../../actors/machines/index.ts';
-import { shapeDigest, shapeOf } from '../../../actors/runtime/store/shape.ts';
+import { shapeDigest, shapeOf } from '../../../actors/runtime/store/record/shape.ts';
 
 function recordOf(secret: string, refs: number[], value = 'open'): any {
   const child = (ref: number) => ({

@@ -2,8 +2,8 @@
 
 import { SHARING_LIMITS, sharedFormOf } from '../../../actors/machines/record/repeated-values.ts';
 import { showStored, toJson } from '../../../actors/machines/xstate/json.ts';
-import { decodeRecord, encodeRecord, encodeShared } from '../../../actors/runtime/store/record.ts';
-import { sharedText } from '../../../actors/runtime/store/shared-values.ts';
+import { decodeRecord, encodeRecord, encodeShared } from '../../../actors/runtime/store/record/record.ts';
+import { sharedText } from '../../../actors/runtime/store/record/shared-values.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { injectLimits } from '../../support/limits.ts';

@@ -1,7 +1,7 @@
 // The object bucket goes back under a host, a service, an agent and a client on the memory network.
 
 import { decodeRecord, objectBucket, readMark } from '../../../actors/runtime/index.ts';
-import { View } from '../../../actors/runtime/store/view.ts';
+import { View } from '../../../actors/runtime/store/view/view.ts';
 import { startKindHosts } from '../../../actors/user-kinds/kind-hosts.ts';
 import { encode, respondError } from '../../../messaging/envelope.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';

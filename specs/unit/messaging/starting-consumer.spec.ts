@@ -1,5 +1,5 @@
 // A replica of a consumer that is starting reports no pending messages, whatever its stream has.
-import { expireMarks } from '../../../actors/runtime/store/expired-marks.ts';
+import { expireMarks } from '../../../actors/runtime/store/compaction/expired-marks.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
 import { NatsJetStream } from '../../../messaging/nats/jetstream.ts';

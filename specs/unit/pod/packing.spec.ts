@@ -1,6 +1,6 @@
 import { Pod } from '../../../actors/pod/actor.ts';
 import { upgradeRecord } from '../../../actors/runtime/index.ts';
-import { downgradeRecord } from '../../../actors/runtime/store/versions.ts';
+import { downgradeRecord } from '../../../actors/runtime/store/record/versions.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 
 const asStored = (value: unknown) => JSON.parse(JSON.stringify(value));

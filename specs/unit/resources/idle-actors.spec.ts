@@ -1,6 +1,6 @@
 // The idle actors of a large kind are in no view, and everything that needs them reads them from the store.
 import { createMachine } from 'xstate';
-import { CurrentValues, MAX_EXACT } from '../../../actors/runtime/store/current-values.ts';
+import { CurrentValues, MAX_EXACT } from '../../../actors/runtime/store/compaction/current-values.ts';
 import { defineKind } from '../../../index.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import {

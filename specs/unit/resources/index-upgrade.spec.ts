@@ -1,7 +1,7 @@
 // An entry that 0.5.0 did not write is added, and is not reported as damage.
 import { indexRules } from '../../../actors/resources/index-rules.ts';
-import { entryKey } from '../../../actors/runtime/store/index-entries.ts';
-import { IndexWriter } from '../../../actors/runtime/store/index-writer.ts';
+import { entryKey } from '../../../actors/runtime/store/index/index-entries.ts';
+import { IndexWriter } from '../../../actors/runtime/store/index/index-writer.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { RuntimeWorld } from '../../support/runtime-world.ts';
 

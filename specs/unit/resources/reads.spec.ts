@@ -1,5 +1,5 @@
 // Reads without a confirmed leader: they fail, except that a recently confirmed view answers `resourceVersion=0`.
-import { RECENT_MS } from '../../../actors/runtime/store/freshness.ts';
+import { RECENT_MS } from '../../../actors/runtime/store/view/freshness.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { apiWorld, configMap } from '../../support/api-world.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';

@@ -11,7 +11,7 @@ import { ANNOUNCE } from '../../../actors/runtime/facts/facts.ts';
 import { DELETE, UPGRADE } from '../../../actors/runtime/message.ts';
 import type { Runtime } from '../../../actors/runtime/runtime.ts';
 import { hasHost } from '../../../actors/runtime/sharding/shard-groups.ts';
-import type { ActorRecord } from '../../../actors/runtime/store/record.ts';
+import type { ActorRecord } from '../../../actors/runtime/store/record/record.ts';
 import { OUTBOX_DUE } from '../../../actors/runtime/timers/deadlines.ts';
 import { decode, HEADER } from '../../../messaging/envelope.ts';
 import { usernameOf } from '../../../messaging/user-header.ts';

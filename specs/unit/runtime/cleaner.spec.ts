@@ -1,10 +1,10 @@
 // When the cleaner copies, and what it keeps. serve/copies.spec.ts has what readers see of a copy.
 import { DELETE } from '../../../actors/runtime/message.ts';
-import { Compactor } from '../../../actors/runtime/store/compactor.ts';
+import { Compactor } from '../../../actors/runtime/store/compaction/compactor.ts';
+import { holdReserve, RESERVE_KEY } from '../../../actors/runtime/store/compaction/reserve.ts';
+import { CLEANER_LIMITS } from '../../../actors/runtime/store/compaction/store-age.ts';
 import { objectBucket } from '../../../actors/runtime/store/object-bucket.ts';
-import { encodeTombstone } from '../../../actors/runtime/store/record.ts';
-import { holdReserve, RESERVE_KEY } from '../../../actors/runtime/store/reserve.ts';
-import { CLEANER_LIMITS } from '../../../actors/runtime/store/store-age.ts';
+import { encodeTombstone } from '../../../actors/runtime/store/record/record.ts';
 import { diskBytesFor, storeFull, tooManyRemoved } from '../../../messaging/buckets.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { TroupeError } from '../../../schemas/errors.ts';

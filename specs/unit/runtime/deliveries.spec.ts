@@ -8,7 +8,7 @@ import {
   withoutResults,
 } from '../../../actors/runtime/ledger/deliveries.ts';
 import { OUTCOME_LIMITS, smallestOutcomes } from '../../../actors/runtime/ledger/outcomes.ts';
-import { namedSenders } from '../../../actors/runtime/store/lost-acks.ts';
+import { namedSenders } from '../../../actors/runtime/store/record/lost-acks.ts';
 import { MAX_MARKER_BYTES } from '../../../messaging/buckets.ts';
 
 const nameOf = (sender: number) => String(sender).padStart(14, '0');

@@ -1,15 +1,16 @@
 // The audit finds and repairs each sort of wrong entry, at a bounded cost, and reports nothing else.
-import { ensureCluster } from '../../../actors/runtime/store/cluster-record.ts';
-import { Compactor } from '../../../actors/runtime/store/compactor.ts';
+
+import { Compactor } from '../../../actors/runtime/store/compaction/compactor.ts';
+import { clusterId } from '../../../actors/runtime/store/compaction/retention.ts';
 import { EPOCH_GAP, withEpoch } from '../../../actors/runtime/store/epoch.ts';
-import { AUDIT_KEY, AUDIT_LIMITS } from '../../../actors/runtime/store/index-audit.ts';
-import { decodeEntry, encodeEntry, entryKey } from '../../../actors/runtime/store/index-entries.ts';
-import { encodeTerms, indexedOf, WAKE_RULES } from '../../../actors/runtime/store/index-terms.ts';
-import { CHECKPOINT_LIMITS } from '../../../actors/runtime/store/indexer.ts';
+import { AUDIT_KEY, AUDIT_LIMITS } from '../../../actors/runtime/store/index/index-audit.ts';
+import { decodeEntry, encodeEntry, entryKey } from '../../../actors/runtime/store/index/index-entries.ts';
+import { encodeTerms, indexedOf, WAKE_RULES } from '../../../actors/runtime/store/index/index-terms.ts';
+import { CHECKPOINT_LIMITS } from '../../../actors/runtime/store/index/indexer.ts';
 import { ObjectBucket } from '../../../actors/runtime/store/object-bucket.ts';
-import { updatePlainRecord } from '../../../actors/runtime/store/plain-records.ts';
-import { recordIn } from '../../../actors/runtime/store/record.ts';
-import { clusterId } from '../../../actors/runtime/store/retention.ts';
+import { ensureCluster } from '../../../actors/runtime/store/record/cluster-record.ts';
+import { updatePlainRecord } from '../../../actors/runtime/store/record/plain-records.ts';
+import { recordIn } from '../../../actors/runtime/store/record/record.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { injectLimits } from '../../support/limits.ts';

@@ -1,13 +1,13 @@
 // What the indexer writes and reads. specs/sim/index.long.spec.ts covers its faults.
-import { Compactor } from '../../../actors/runtime/store/compactor.ts';
+import { Compactor } from '../../../actors/runtime/store/compaction/compactor.ts';
 import {
   decodeTerms,
   encodeTerms,
   indexedOf,
   WAKE_RULES,
-} from '../../../actors/runtime/store/index-terms.ts';
-import { MISSING_HEADER_LIMITS } from '../../../actors/runtime/store/missing-headers.ts';
-import { recordIn } from '../../../actors/runtime/store/record.ts';
+} from '../../../actors/runtime/store/index/index-terms.ts';
+import { MISSING_HEADER_LIMITS } from '../../../actors/runtime/store/index/missing-headers.ts';
+import { recordIn } from '../../../actors/runtime/store/record/record.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { injectLimits } from '../../support/limits.ts';
 import { RuntimeWorld } from '../../support/runtime-world.ts';

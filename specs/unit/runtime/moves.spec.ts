@@ -1,5 +1,5 @@
 // The copies that a view remembers.
-import { heapBytesOf, Moves } from '../../../actors/runtime/store/moves.ts';
+import { heapBytesOf, Moves } from '../../../actors/runtime/store/view/moves.ts';
 
 test('an eviction fails only the readers that need the evicted move', () => {
   const move = (from: number) => ({ key: 'a.b.c', from, to: 100 + from, version: from, sizeBytes: 2 ** 20 });

@@ -1,4 +1,4 @@
-import { RecentVersions } from '../../../actors/runtime/store/recent-versions.ts';
+import { RecentVersions } from '../../../actors/runtime/store/view/recent-versions.ts';
 import { encode } from '../../../messaging/envelope.ts';
 
 test('a recent version does not keep the buffer that its value is a part of', () => {

@@ -1,9 +1,9 @@
 // Which entries the compactor removes and keeps.
 import { DELETE } from '../../../actors/runtime/message.ts';
-import { CompactedLog } from '../../../actors/runtime/store/compacted-log.ts';
-import { advanceMark, readMark } from '../../../actors/runtime/store/compaction-mark.ts';
-import { Compactor } from '../../../actors/runtime/store/compactor.ts';
-import type { Retention } from '../../../actors/runtime/store/retention.ts';
+import { advanceMark, readMark } from '../../../actors/runtime/store/compaction/compaction-mark.ts';
+import { Compactor } from '../../../actors/runtime/store/compaction/compactor.ts';
+import type { Retention } from '../../../actors/runtime/store/compaction/retention.ts';
+import { CompactedLog } from '../../../actors/runtime/store/view/compacted-log.ts';
 import { type HostOptions, RuntimeWorld, reply } from '../../support/runtime-world.ts';
 
 const MINUTE = 60_000;

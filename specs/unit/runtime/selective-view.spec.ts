@@ -1,7 +1,7 @@
 // A view that follows some kinds, compared with the bucket after random writes, removals and faults.
 import { RUNTIME_LIMITS } from '../../../actors/runtime/limits.ts';
-import { advanceMark } from '../../../actors/runtime/store/compaction-mark.ts';
-import { hostView } from '../../../actors/runtime/store/host-view.ts';
+import { advanceMark } from '../../../actors/runtime/store/compaction/compaction-mark.ts';
+import { hostView } from '../../../actors/runtime/store/view/host-view.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { MemoryWorld } from '../../support/memory-world.ts';

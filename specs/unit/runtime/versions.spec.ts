@@ -1,12 +1,12 @@
 // A rolling upgrade, with hosts of two record versions side by side. The newer host writes the old version until all
 // hosts can read the new one. The older host never touches a record of the new version.
-import type { ActorRecord } from '../../../actors/runtime/store/record.ts';
+import type { ActorRecord } from '../../../actors/runtime/store/record/record.ts';
 import {
   downgradeRecord,
   type RecordCodec,
   upgradeRecord,
   versionOf,
-} from '../../../actors/runtime/store/versions.ts';
+} from '../../../actors/runtime/store/record/versions.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { change, type HostOptions, idOf, RuntimeWorld, reply } from '../../support/runtime-world.ts';
 

@@ -1,5 +1,5 @@
 // The view: loading a large bucket, ignoring invalid records, and notifying listeners.
-import { View } from '../../../actors/runtime/store/view.ts';
+import { View } from '../../../actors/runtime/store/view/view.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { MemoryWorld } from '../../support/memory-world.ts';
 

@@ -1,6 +1,6 @@
 // A deploy tries samples of the stored shapes. One actor among many has a state or data that the others lack.
 import { assign, createMachine } from 'xstate';
-import { SAMPLE_LIMITS } from '../../../actors/runtime/store/shape-samples.ts';
+import { SAMPLE_LIMITS } from '../../../actors/runtime/store/index/shape-samples.ts';
 import { defineKind } from '../../../library/actors/index.ts';
 import { range } from '../../support/growth/application.ts';
 import { meteredService } from '../../support/growth/service.ts';

@@ -1,5 +1,5 @@
 // Runs each public operation at 1 and 10 times each size. Its counts may grow only as its job does.
-import { CHECKPOINT_LIMITS } from '../../../actors/runtime/store/indexer.ts';
+import { CHECKPOINT_LIMITS } from '../../../actors/runtime/store/index/indexer.ts';
 import { SIZES, type Sizes, startApplication } from '../../support/growth/application.ts';
 import type { Counts } from '../../support/growth/meter.ts';
 import { OPERATIONS } from '../../support/growth/operations.ts';

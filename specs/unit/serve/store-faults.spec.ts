@@ -1,5 +1,5 @@
 // What the replicas report about a store that fails their writes or has lost messages.
-import { LOSS_LIMITS } from '../../../actors/runtime/store/losses.ts';
+import { LOSS_LIMITS } from '../../../actors/runtime/store/compaction/losses.ts';
 import { defineHandlers } from '../../../library/actors/index.ts';
 import { staleRevision, storeFull, tooManyRemoved } from '../../../messaging/buckets.ts';
 import { encode } from '../../../messaging/envelope.ts';

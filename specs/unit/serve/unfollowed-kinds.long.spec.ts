@@ -1,7 +1,7 @@
 // Standalone replicas do not follow users' kinds. These specs cover everything that needs those records all the same.
 import { assign, createMachine, fromCallback } from 'xstate';
 import { hostFamilies } from '../../../actors/resources/index.ts';
-import { pageId, receiptPage } from '../../../actors/runtime/store/request-pages.ts';
+import { pageId, receiptPage } from '../../../actors/runtime/store/pages/request-pages.ts';
 import { type Standalone, startStandalone } from '../../../actors/user-kinds/standalone.ts';
 import { defineKind } from '../../../index.ts';
 import { encode } from '../../../messaging/envelope.ts';

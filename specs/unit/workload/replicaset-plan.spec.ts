@@ -1,6 +1,6 @@
 // The plan that a ReplicaSet derives from its counted pods, and the order in which it deletes them.
 
-import { ViewEntry } from '../../../actors/runtime/store/view-entry.ts';
+import { ViewEntry } from '../../../actors/runtime/store/view/view-entry.ts';
 import type { ObservedReplica } from '../../../actors/workload/replicaset/events.ts';
 import { countedFields } from '../../../actors/workload/replicaset/observe.ts';
 import {
