@@ -11,7 +11,7 @@ const PAGES = [
   ...readdirSync(ROOT),
   'bench/README.md',
   'specs/README.md',
-  ...['docs', 'actors', 'drivers', 'examples'].flatMap(pathsUnder),
+  ...['docs', 'actors', 'drivers', 'migrations', 'examples'].flatMap(pathsUnder),
 ].filter((path) => path.endsWith('.md'));
 
 function proseOf(page: string): string {

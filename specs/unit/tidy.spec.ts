@@ -15,6 +15,7 @@ const LAYERS = [
   'schemas',
   'browser',
   'messaging',
+  'migrations/records',
   'actors/runtime',
   'client',
   'actors/flow-control',
@@ -35,7 +36,7 @@ const LAYERS = [
   'actors/user-kinds',
   'actors',
   'gateway',
-  'daemon',
+  'daemon|migrations',
   'dashboard/model',
   'dashboard/server',
   'dashboard',
@@ -359,7 +360,7 @@ test.each(KERNEL)('%s has a map and one interface, and its subfolders form no cy
 test('the runtime knows neither xstate nor Kubernetes', () => {
   const runtime = sourcesIn('actors/runtime');
   const targets = new Set(runtime.flatMap(({ imports }) => imports.map(({ target }) => target)));
-  const foreign = [...targets].filter((target) => !/^(actors\/runtime|messaging)\//.test(target));
+  const foreign = [...targets].filter((target) => !/^(actors\/runtime|messaging|migrations\/records)\//.test(target));
   expect(foreign.filter((target) => !GENERAL_SCHEMAS.test(target))).toEqual([]);
   const words =
     /xstate|\.machine\b|KubeObject|resourceVersion|finalizers|ownerReferences|isHosted|hostedKind|isPlain\b/;

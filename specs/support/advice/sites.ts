@@ -12,6 +12,7 @@ const FOLDERS = [
   'lab',
   'library',
   'messaging',
+  'migrations',
   'schemas',
 ];
 
