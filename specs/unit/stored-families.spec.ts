@@ -55,7 +55,17 @@ const unlisted = (names: string[]) =>
   names.filter((name) => !listed.includes(name) && !listed.includes(`KV_${name}`));
 
 test('the page lists what the source writes and declares', () => {
-  const sources = ['actors', 'cli', 'client', 'daemon', 'drivers', 'gateway', 'library', 'messaging', 'migrations']
+  const sources = [
+    'actors',
+    'cli',
+    'client',
+    'daemon',
+    'drivers',
+    'gateway',
+    'library',
+    'messaging',
+    'migrations',
+  ]
     .flatMap((folder) =>
       readdirSync(join(ROOT, folder), { recursive: true }).map((name) => `${folder}/${name}`),
     )

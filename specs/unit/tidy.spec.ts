@@ -360,7 +360,9 @@ test.each(KERNEL)('%s has a map and one interface, and its subfolders form no cy
 test('the runtime knows neither xstate nor Kubernetes', () => {
   const runtime = sourcesIn('actors/runtime');
   const targets = new Set(runtime.flatMap(({ imports }) => imports.map(({ target }) => target)));
-  const foreign = [...targets].filter((target) => !/^(actors\/runtime|messaging|migrations\/records)\//.test(target));
+  const foreign = [...targets].filter(
+    (target) => !/^(actors\/runtime|messaging|migrations\/records)\//.test(target),
+  );
   expect(foreign.filter((target) => !GENERAL_SCHEMAS.test(target))).toEqual([]);
   const words =
     /xstate|\.machine\b|KubeObject|resourceVersion|finalizers|ownerReferences|isHosted|hostedKind|isPlain\b/;

@@ -6,7 +6,7 @@
 // With a count as the third item, only that many items at the start of an array are shared. With tags, the value
 // is in its plain form there, as a status shows a Date. An input can also be in a page (input-pages.ts). Pure.
 
-import { removeMarkers, withMarkers } from './format-markers.ts';
+import { removeMarkers, withMarkers } from '../../../../migrations/records/format-markers.ts';
 
 /** Limits what a reader fills in, so a larger record keeps format 4. */
 export const MAX_RESTORED_BYTES = 4 * 1024 * 1024;
