@@ -5,10 +5,10 @@ import { readMembership } from '../../daemon/members/list.ts';
 import { type StateDirectory, statePaths } from '../../daemon/state/state-directory.ts';
 import { programPath, roleProcesses, serverProcesses } from '../../daemon/supervision/roles.ts';
 import { allServerProcesses } from '../../daemon/terminate-servers.ts';
-import { signalProcess } from '../../drivers/runtime/processes.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { poll } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/index.ts';
+import { signalProcess } from '../../messaging/system/processes.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { CLUSTER, type Target, withNewerServer } from '../testbed.ts';
 
 const COMMAND_MS = 240_000;

@@ -2,7 +2,7 @@
 // `ip_forward` and Troupe's processes. The snapshots from before and after the demo are compared. Read-only.
 
 import type { ComputerProbe } from '../../daemon/checks/check.ts';
-import { parseMounts } from '../../drivers/runtime/mount-table.ts';
+import { parseMounts } from '../../messaging/system/mount-table.ts';
 import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
 
 /** Resource names, by resource type. */

@@ -3,9 +3,9 @@
 
 import type { ComputerProbe } from '../../daemon/checks/check.ts';
 import { isDebianFamily, isInstalled, missingPackages } from '../../daemon/checks/package-checks.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { findServer, installedVersion } from '../../messaging/nats-server/binary.ts';
 import { DOWNLOAD } from '../../messaging/nats-server/install-advice.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { orElse, TroupeError } from '../../schemas/errors.ts';
 import { requireConsent } from '../confirm.ts';
 import type { Io } from '../io.ts';

@@ -13,8 +13,8 @@ import {
   statePaths,
 } from '../../daemon/state/state-directory.ts';
 import { policyTable } from '../../drivers/firewall/table.ts';
-import { visibleMounts } from '../../drivers/runtime/mount-table.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
+import { visibleMounts } from '../../messaging/system/mount-table.ts';
 import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
 import { labChecks } from './lab-checks.ts';
 

@@ -4,7 +4,7 @@
 import { type Check, type ComputerProbe, warning } from '../../daemon/checks/check.ts';
 import { directoryFlag } from '../../daemon/printed-command.ts';
 import { inDocker } from '../../drivers/network/in-docker.ts';
-import { visibleMounts } from '../../drivers/runtime/mount-table.ts';
+import { visibleMounts } from '../../messaging/system/mount-table.ts';
 
 /** One warning for each folder that was deleted. */
 export async function mountChecks(probe: Pick<ComputerProbe, 'read'>, directory: string): Promise<Check[]> {

@@ -1,7 +1,7 @@
 // Checks the control groups: their version, that one can be created, and the memory controller.
 import { CGROUP_ROOT } from '../../drivers/runtime/cgroups/cgroups.ts';
 import { HIDE_UNIFIED_TRIAL } from '../../drivers/runtime/cgroups/hybrid-cgroups.ts';
-import { visibleMounts } from '../../drivers/runtime/mount-table.ts';
+import { visibleMounts } from '../../messaging/system/mount-table.ts';
 import { type Check, type ComputerProbe, failureOf, missing, ok, warning } from './check.ts';
 
 /** A name that began with "troupe" would pass for the cgroup of a node. */

@@ -5,8 +5,8 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { dirname } from 'node:path';
 import { type DiskLevels, diskLevels } from '../../drivers/pressure/real.ts';
-import { findProgram } from '../../drivers/runtime/processes.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
+import { findProgram } from '../../messaging/system/processes.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import type { ComputerProbe } from './check.ts';
 
 export function realProbe(): ComputerProbe {

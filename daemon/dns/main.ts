@@ -8,8 +8,8 @@ import type { DnsStatus } from '../../actors/node/agent/network/dns/supervised-s
 import { Zone } from '../../actors/node/agent/network/dns/zone.ts';
 import { ZoneResponses } from '../../actors/node/agent/network/dns/zone-responses.ts';
 import { ReceivedNames } from '../../actors/node/agent/network/dns/zone-updates.ts';
+import { DNS_LIMITS as limits } from '../../actors/node/ports/dns-limits.ts';
 import { computerNameServers, dockerHostAddresses } from '../../drivers/computer/real-resolver.ts';
-import { DNS_LIMITS as limits } from '../../drivers/dns/limits.ts';
 import { linesOf } from '../../drivers/dns/real-framing.ts';
 import { RealDnsSockets } from '../../drivers/dns/real-sockets.ts';
 import type { Trace } from '../../messaging/ports.ts';

@@ -9,8 +9,8 @@ import { NO_RESOLVER } from '../../actors/node/agent/pod/dns.ts';
 import { connectDnsProcess, dnsProcesses } from '../../drivers/computer/dns-process.ts';
 import { realNodePaths } from '../../drivers/computer/real-paths.ts';
 import { podCidrOfBridge } from '../../drivers/network/bridge.ts';
-import { gatewayAddress } from '../../drivers/network/gateway.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { gatewayAddress } from '../../schemas/pod-gateway.ts';
 import { readPlan, type StateDirectory } from '../state/state-directory.ts';
 import { roleProcesses } from '../supervision/roles.ts';
 

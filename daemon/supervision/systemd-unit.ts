@@ -3,9 +3,9 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { chmod, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { systemPath } from '../../drivers/runtime/processes.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { syncPath, writeDurably } from '../../messaging/nats-server/durable-file.ts';
+import { systemPath } from '../../messaging/system/processes.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { ClusterPlan, StateDirectory } from '../state/state-directory.ts';
 import { programPath, roleArguments, SUPERVISE } from './roles.ts';

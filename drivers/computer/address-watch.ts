@@ -2,7 +2,7 @@
 // the computer has it, so a new default route, such as that of a VPN, or a link without carrier changes nothing.
 import { networkInterfaces } from 'node:os';
 import type { Clock } from '../../messaging/ports.ts';
-import { runProgram } from '../runtime/programs.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { ipv4Routes, type Route } from './real-computer.ts';
 
 const CHECK_MS = 2_000;

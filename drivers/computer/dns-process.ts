@@ -13,16 +13,16 @@ import type {
   DnsTarget,
 } from '../../actors/node/agent/network/dns/supervised-server.ts';
 import type { ZoneUpdate } from '../../actors/node/agent/network/dns/zone-updates.ts';
+import { DNS_LIMITS } from '../../actors/node/ports/dns-limits.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
 import { packageFile } from '../../messaging/system/index.ts';
 import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
 import { isRunning } from '../../messaging/system/process-state.ts';
+import { allProcesses, commandLine, killAndWait, processPolling } from '../../messaging/system/processes.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { DNS_LIMITS } from '../dns/limits.ts';
 import { linesOf } from '../dns/real-framing.ts';
 import { protectFromOomKiller } from '../runtime/oom-score.ts';
-import { allProcesses, commandLine, killAndWait, processPolling } from '../runtime/processes.ts';
 
 /** An agent finds another release's process as `node dns-standby.js BRIDGE`, so the name must not change. */
 const PROGRAM = 'dns-standby.js';

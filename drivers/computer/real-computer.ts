@@ -4,9 +4,9 @@ import { arch, availableParallelism, hostname, networkInterfaces, release, total
 import type { NodeInfo } from '../../actors/node/agent/registration/registration.ts';
 import type { NodeCapacity } from '../../actors/node/agent/resources/reservations.ts';
 import type { ComputerUse } from '../../actors/node/agent/resources/usage.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { containerMemory } from '../runtime/cgroups/container-cgroup.ts';
-import { runProgram } from '../runtime/programs.ts';
 
 /** The Kubernetes default for pods per node. */
 export const MAX_PODS = 110;

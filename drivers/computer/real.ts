@@ -18,6 +18,7 @@ import type { Cgroups, ComputerLevels, Signal } from '../../actors/node/ports/co
 import { UNMANAGED_FIREWALL } from '../../actors/node/ports/firewall.ts';
 import type { PodMeter } from '../../actors/node/ports/metrics.ts';
 import type { PortRoutes } from '../../actors/node/ports/proxy.ts';
+import { NO_ROUTES } from '../../actors/node/ports/routes.ts';
 import type { Runtime } from '../../actors/node/ports/runtime.ts';
 import { diskSpace } from '../../messaging/nats-server/disk-space.ts';
 import type { Clock, World } from '../../messaging/ports.ts';
@@ -46,7 +47,6 @@ import { RealPodNetwork } from '../network/real-network.ts';
 import { realPendingConnections } from '../network/real-pending-connections.ts';
 import { routeMetric } from '../network/real-routes.ts';
 import { REJECT_RULES_FAILED, rejectReleasedAddresses } from '../network/released-addresses.ts';
-import { NO_ROUTES } from '../network/routes.ts';
 import { vxlanDevice } from '../network/vxlan.ts';
 import { realLevels } from '../pressure/real.ts';
 import { deletedFileBytes } from '../pressure/real-deleted-files.ts';

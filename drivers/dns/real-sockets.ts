@@ -2,6 +2,7 @@
 // `place` is the address and port of a listener, and `way` is the transport of a query.
 import { createSocket } from 'node:dgram';
 import { createConnection, isIPv6 } from 'node:net';
+import type { DnsLimits } from '../../actors/node/ports/dns-limits.ts';
 import type {
   DnsEndpoint,
   DnsExchange,
@@ -11,7 +12,6 @@ import type {
 } from '../../actors/node/ports/dns-sockets.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import type { DnsLimits } from './limits.ts';
 import { FrameDecoder, frameMessage } from './real-framing.ts';
 import { listenTcp } from './real-tcp.ts';
 import { listenUdp } from './real-udp.ts';

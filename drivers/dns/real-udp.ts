@@ -1,8 +1,8 @@
 // Serves DNS over UDP. Drops datagrams while too many queries are in flight; the client retries.
 import { createSocket } from 'node:dgram';
 import { isIPv6 } from 'node:net';
+import type { DnsLimits } from '../../actors/node/ports/dns-limits.ts';
 import type { DnsEndpoint, DnsResponder } from '../../actors/node/ports/dns-sockets.ts';
-import type { DnsLimits } from './limits.ts';
 
 export interface ListenOptions {
   readonly endpoint: DnsEndpoint;

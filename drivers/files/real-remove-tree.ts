@@ -2,7 +2,7 @@
 // work. Starting a process costs more than deleting the few files of most pods, so those are deleted here.
 import { lstat, opendir, rmdir, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { checkUnmounted } from '../runtime/mounts.ts';
+import { checkUnmounted } from '../../messaging/system/mounts.ts';
 import { runOnPath, shareOf } from './real-shares.ts';
 
 const MAX_OWN_ENTRIES = 128;

@@ -1,7 +1,7 @@
 // A child process that makes the file system calls on one share, one at a time. It exists only while the share is in
 // use, and is killed if a call takes too long.
 import { type ChildProcess, spawn } from 'node:child_process';
-import type { MountEntry } from '../runtime/mount-table.ts';
+import type { MountEntry } from '../../messaging/system/mount-table.ts';
 import { HungShare, isAnswering, markHung, SHARE_LIMITS } from './real-shares.ts';
 
 /** Long enough that the steps of a pod's start use the same process. */

@@ -5,8 +5,8 @@ import { readFile, readlink, realpath } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
 import { inParallel } from '../../messaging/parallel.ts';
-import { type MountEntry, visibleMounts } from '../runtime/mount-table.ts';
-import { type ProgramResult, runProgram } from '../runtime/programs.ts';
+import { type MountEntry, visibleMounts } from '../../messaging/system/mount-table.ts';
+import { type ProgramResult, runProgram } from '../../messaging/system/programs.ts';
 
 export const SHARE_LIMITS = {
   /** A share that takes longer for one call counts as hung. */

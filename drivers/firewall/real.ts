@@ -1,13 +1,13 @@
 // The Firewall port on nft(8). The node's tables exist only while one of its pods is isolated.
 
 import type { Firewall, FirewallRules } from '../../actors/node/ports/firewall.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { ensureBridgeDevice } from '../network/bridge.ts';
 import { hasBridgeNetfilterSettings, loadBridgeNetfilter } from '../network/bridge-netfilter.ts';
 import { nftErrorMessage } from '../network/nftables/real-rules.ts';
 import { removeTable } from '../network/nftables/remove-table.ts';
 import type { Run } from '../network/real-routes.ts';
-import { runProgram } from '../runtime/programs.ts';
 import { policyScript, policyTables } from './table.ts';
 
 const NO_MODULE =

@@ -9,7 +9,7 @@ import type { World } from '../../messaging/ports.ts';
 import { openStream } from '../../messaging/stream/index.ts';
 import { splice, TUNNEL } from '../../messaging/stream/tunnel.ts';
 import { contains } from '../../schemas/ipv4-range.ts';
-import { gatewayAddress } from './gateway.ts';
+import { gatewayAddress } from '../../schemas/pod-gateway.ts';
 import { bindAddress } from './in-docker.ts';
 import { resetConnections } from './reset-connections.ts';
 

@@ -1,11 +1,12 @@
 // Creates a node's bridge as soon as its pod CIDR is known, instead of with the first pod. The bridge's route shows
 // other clusters on this computer that the CIDR is in use. The CNI bridge plugin reuses the bridge, and cni.ts removes
 // it.
+
+import { runProgram } from '../../messaging/system/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { networkOf } from '../../schemas/ipv4-range.ts';
-import { runProgram } from '../runtime/programs.ts';
+import { gatewayOf } from '../../schemas/pod-gateway.ts';
 import { BRIDGE_NETFILTER_SETTINGS } from './bridge-netfilter.ts';
-import { gatewayOf } from './gateway.ts';
 import type { Run } from './real-routes.ts';
 
 /** Idempotent, and safe while the CNI plugin creates the same bridge for a restarted pod. Errors: `SETUP`. */

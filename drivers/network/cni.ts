@@ -4,8 +4,8 @@
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, rm, rmdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { runProgram } from '../runtime/programs.ts';
 import { acquireForwarding, releaseForwarding } from './forwarding.ts';
 import { removePortRules } from './port-rules.ts';
 

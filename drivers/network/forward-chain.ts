@@ -5,13 +5,13 @@
 
 import { readFile } from 'node:fs/promises';
 import { isIPv4 } from 'node:net';
+import type { PodRoute } from '../../actors/node/ports/routes.ts';
 import type { World } from '../../messaging/ports.ts';
 import { serialQueue } from '../../messaging/serial-queue.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { POD_NETWORK } from '../../schemas/addresses.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { runProgram } from '../runtime/programs.ts';
 import { MARK } from './nftables/base-table.ts';
-import type { PodRoute } from './routes.ts';
 
 /** Lists the existing iptables-legacy tables, which nft does not show. Querying a missing table would create it. */
 export const LEGACY_TABLES = '/proc/net/ip_tables_names';

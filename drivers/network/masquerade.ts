@@ -1,10 +1,10 @@
 // Masquerades traffic from pods to destinations outside the cluster. Each node has one nftables table, which is written
 // and removed whole. Traffic between pods is not translated. The table also hides a closed DNS port from pods.
 
+import { runProgram } from '../../messaging/system/programs.ts';
 import { POD_NETWORK } from '../../schemas/addresses.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { runProgram } from '../runtime/programs.ts';
-import { gatewayAddress } from './gateway.ts';
+import { gatewayAddress } from '../../schemas/pod-gateway.ts';
 import { deleteTableScript } from './nftables/remove-table.ts';
 import type { Run } from './real-routes.ts';
 

@@ -1,8 +1,9 @@
 // In-memory PodRoutes adapter: stores the routes, and rejects those that a kernel would reject. `reconcile` replaces
 // the routes, `segments` lists the local subnets, and a route's `how` is its mode, direct or VXLAN.
+
+import type { PodRoute, PodRoutes } from '../../actors/node/ports/routes.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { contains } from '../../schemas/ipv4-range.ts';
-import type { PodRoute, PodRoutes } from './routes.ts';
 
 export class MemoryPodRoutes implements PodRoutes {
   /** CIDRs for which other programs have routes that take precedence. */

@@ -4,8 +4,8 @@ import { lookup } from 'node:dns/promises';
 import { readdir, readlink } from 'node:fs/promises';
 import { isIPv6, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { runProgram } from '../runtime/programs.ts';
 
 const NATS_PORT = 4_222;
 const DEFAULT_PORTS: Readonly<Record<string, number>> = { 'ws:': 80, 'wss:': 443 };

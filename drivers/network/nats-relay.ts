@@ -5,9 +5,9 @@ import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import type { ConnectedPod, NatsConnections, NatsRelay } from '../../actors/node/ports/proxy.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { gatewayAddress } from '../../schemas/pod-gateway.ts';
 import type { PodCredential } from '../../schemas/protocols/nats-identity.ts';
 import { isOnThisNode } from './api-relay.ts';
-import { gatewayAddress } from './gateway.ts';
 import {
   abortSockets,
   addressOf,

@@ -1,7 +1,7 @@
 // Selects the Service proxy. The mode `auto` is IPVS if the kernel supports it and the node can use it exclusively,
 // and otherwise nftables. See docs/decisions/0043-ipvs-proxy.md.
 import type { PacketRules } from '../../actors/node/ports/proxy.ts';
-import { runProgram } from '../runtime/programs.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { IpvsKernel } from './ipvs/kernel.ts';
 import { checkIpvsPrerequisites, ipvsProblemError } from './ipvs/prerequisites.ts';
 import { IpvsPacketRules } from './ipvs/real-rules.ts';

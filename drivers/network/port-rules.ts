@@ -1,7 +1,8 @@
 // Removes the iptables rules that the portmap plugin leaves behind for pods that were not torn down cleanly. Each
 // change is one transaction, so a rule that another node adds concurrently is never lost.
+
+import { runProgram } from '../../messaging/system/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { runProgram } from '../runtime/programs.ts';
 
 /**
  * The chains that portmap shares between all networks on a computer. The first has a rule for each host port in use.

@@ -7,13 +7,13 @@
 // request.
 import { uptime } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { TroupeError } from '../../schemas/errors.ts';
-import { type ProgramResult, runProgram } from '../runtime/programs.ts';
 import {
   ADDRESS_LIFETIME_SECONDS,
   type AddressLeases,
   type AnnouncedAddresses,
-} from './announced-addresses.ts';
+} from '../../actors/node/ports/announced-addresses.ts';
+import { type ProgramResult, runProgram } from '../../messaging/system/programs.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import { isServiceDevice } from './ipvs/device.ts';
 import { announcedAddressScript } from './nftables/announced-filter.ts';
 import { nftErrorMessage } from './nftables/real-rules.ts';

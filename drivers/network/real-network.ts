@@ -2,8 +2,9 @@
 // lowers the pod MTU when a route uses VXLAN. `reconcile` applies routes or addresses, and a route's `how` is its mode,
 // direct or VXLAN.
 
+import type { PodRoute, PodRoutes } from '../../actors/node/ports/routes.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { removePolicyTables } from '../firewall/real.ts';
-import { runProgram } from '../runtime/programs.ts';
 import { ensureBridge } from './bridge.ts';
 import { loadBridgeNetfilter } from './bridge-netfilter.ts';
 import { removeCni, writeCni } from './cni.ts';
@@ -16,7 +17,6 @@ import { RealAnnouncedAddresses } from './real-announced-addresses.ts';
 import { RealPodRoutes } from './real-routes.ts';
 import { releasedAddressTable } from './released-addresses.ts';
 import { probeRoute } from './route-probe.ts';
-import type { PodRoute, PodRoutes } from './routes.ts';
 import { VXLAN_OVERHEAD_BYTES } from './vxlan.ts';
 
 export interface NodeNetworkLocation {

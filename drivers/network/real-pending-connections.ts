@@ -3,7 +3,7 @@
 // in the node's conntrack table.
 import { readFile } from 'node:fs/promises';
 import type { PendingConnections } from '../../actors/node/ports/pending-connections.ts';
-import { runProgram } from '../runtime/programs.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import type { Run } from './real-routes.ts';
 
 /** States of a socket in /proc/net/tcp. */

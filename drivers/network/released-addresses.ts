@@ -6,9 +6,9 @@ import { type FSWatcher, watch } from 'node:fs';
 import { mkdir, readdir } from 'node:fs/promises';
 import { isIPv4 } from 'node:net';
 import type { Clock, Timer, Trace } from '../../messaging/ports.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { ChangeSignal } from '../files/change-signal.ts';
-import { runProgram } from '../runtime/programs.ts';
 import { ipamDir } from './cni.ts';
 import type { Run } from './real-routes.ts';
 

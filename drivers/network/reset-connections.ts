@@ -2,9 +2,9 @@
 // no packet rule can reach it: its socket is aborted in its own network namespace. conntrack shows which ones they are.
 
 import type { WithdrawnGateway } from '../../actors/node/ports/proxy.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { groupBy } from '../../schemas/group-by.ts';
-import { runProgram } from '../runtime/programs.ts';
 import type { Run } from './real-routes.ts';
 
 /** Captures the client's address and port. */

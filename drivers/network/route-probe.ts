@@ -1,8 +1,8 @@
 // Finds out whether packets with pod addresses reach another node and come back. It connects from this node's bridge
 // address to the DNS port of the other's, which firewalls must already open for pods.
 import { connect } from 'node:net';
-import { DNS_LIMITS } from '../dns/limits.ts';
-import { gatewayAddress } from './gateway.ts';
+import { DNS_LIMITS } from '../../actors/node/ports/dns-limits.ts';
+import { gatewayAddress } from '../../schemas/pod-gateway.ts';
 
 /** Long enough for one retransmission. */
 const TIMEOUT_MS = 2_500;

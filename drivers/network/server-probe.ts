@@ -1,6 +1,6 @@
 // Finds out whether this computer reaches that of a NATS server, whether or not the server runs.
 import { connect } from 'node:net';
-import type { ServerState } from './announced-addresses.ts';
+import type { ServerState } from '../../actors/node/ports/announced-addresses.ts';
 
 const TIMEOUT_MS = 700;
 const DEFAULT_PORTS: Readonly<Record<string, number>> = { 'ws:': 80, 'wss:': 443 };

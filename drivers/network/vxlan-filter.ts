@@ -1,8 +1,9 @@
 // The nftables table that keeps a cluster's VXLAN inside the node's tunnel. VXLAN has no authentication, and the kernel
 // listens for it on all addresses. Pure.
+
+import type { PodRoute } from '../../actors/node/ports/routes.ts';
 import { contains } from '../../schemas/ipv4-range.ts';
 import { deleteTableScript } from './nftables/remove-table.ts';
-import type { PodRoute } from './routes.ts';
 import { VXLAN_PORT } from './vxlan.ts';
 
 /** The VNI, as its offset from the UDP header and its length, in bits. */

@@ -3,7 +3,7 @@
 //
 // A file's device is taken from /proc before the file is examined, because stat can wait for ever on a network share.
 import { readdir, readFile, readlink, realpath, stat } from 'node:fs/promises';
-import { isWithin, parseMounts, visibleMounts } from '../runtime/mount-table.ts';
+import { isWithin, parseMounts, visibleMounts } from '../../messaging/system/mount-table.ts';
 
 const BLOCK_BYTES = 512;
 /** A line of /proc/PID/maps. The map_files directory names the addresses without leading zeros. */

@@ -3,7 +3,7 @@
 // and not deleted, because it is the only one if the volume itself was not in the backup.
 import { lstat, mkdir, opendir, rename, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { mountsBelow } from '../runtime/mounts.ts';
+import { mountsBelow } from '../../messaging/system/mounts.ts';
 import { PRIVATE_MODE } from './real-locations.ts';
 
 /** Moves what an unused mount point contains to `folder`, and returns its new path. */

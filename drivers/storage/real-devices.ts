@@ -2,7 +2,7 @@
 // first use. A device that holds any data or cannot be read is never formatted.
 import { constants, type FileHandle, open } from 'node:fs/promises';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
-import { runProgram } from '../runtime/programs.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { checkFileSystem, formatFileSystem, runOrThrow } from './real-file-systems.ts';
 
 /** blkid's exit code for no signature. It also returns it for a device that it cannot open or read. */

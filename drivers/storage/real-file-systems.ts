@@ -2,9 +2,9 @@
 // allows it. XFS grows only online.
 import { constants } from 'node:fs';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { runOnPath } from '../files/real-shares.ts';
 import { stat, withFileSystem } from '../files/real-user-paths.ts';
-import { runProgram } from '../runtime/programs.ts';
 
 /** Creating or checking a file system is slow on a large or slow disk. */
 const FORMAT_TIMEOUT_MS = 600_000;

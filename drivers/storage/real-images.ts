@@ -3,11 +3,11 @@
 // any time. Its file system grows online if the kernel allows it, and otherwise once it is unused.
 
 import { unescape as unescapeBytes } from 'node:querystring';
+import { isMountedFrom } from '../../messaging/system/mounts.ts';
+import { KILLED, runProgram } from '../../messaging/system/programs.ts';
 import { removeUnmounted } from '../files/real-remove-tree.ts';
 import { runOnPath } from '../files/real-shares.ts';
 import { isPresent, rename, stat, writeFile } from '../files/real-user-paths.ts';
-import { isMountedFrom } from '../runtime/mounts.ts';
-import { KILLED, runProgram } from '../runtime/programs.ts';
 import { allocateDiskSpace, reserveDiskSpace } from './disk-space.ts';
 import { checkFileSystem, formatFileSystem, growFileSystem, runOrThrow } from './real-file-systems.ts';
 

@@ -8,13 +8,13 @@ import { basename, dirname, join } from 'node:path';
 import { LOOP } from '../../actors/node/ports/storage.ts';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
 import { writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
+import { unmountedPointOf } from '../../messaging/system/mount-table.ts';
+import { checkUnmounted } from '../../messaging/system/mounts.ts';
 import { orElse } from '../../schemas/errors.ts';
 import { checkPath } from '../files/paths.ts';
 import { removeUnmounted } from '../files/real-remove-tree.ts';
 import { runOnPath } from '../files/real-shares.ts';
 import { isPresent, mkdir, rmdir, whenRefused, withFileSystem } from '../files/real-user-paths.ts';
-import { unmountedPointOf } from '../runtime/mount-table.ts';
-import { checkUnmounted } from '../runtime/mounts.ts';
 import { detachImage, releaseImage } from './real-images.ts';
 
 export const FOLDERS = ['local-path', 'loop'];

@@ -1,9 +1,10 @@
 // Limits a directory's size with project quotas, which ext4 and XFS support when mounted with `prjquota`. The project
 // ID is the directory's inode number, which is unique on the file system. Without project quotas or setquota(8), the
 // directory can fill the disk.
+
+import { mountPointOf } from '../../messaging/system/mounts.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { realpath, stat, whenRefused } from '../files/real-user-paths.ts';
-import { mountPointOf } from '../runtime/mounts.ts';
-import { runProgram } from '../runtime/programs.ts';
 
 const PROJECT_QUOTA_OPTION = /(^|,)prjquota(,|$)/;
 /** Project IDs have 32 bits, and inode numbers can have more. */

@@ -26,6 +26,7 @@ import {
 } from '../../actors/node/ports/storage-rules.ts';
 import { VolumeProblem, type Volumes } from '../../actors/node/ports/volumes.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
+import { checkUnmounted, isMounted } from '../../messaging/system/mounts.ts';
 import type {
   CheckRepository,
   RemoveSnapshot,
@@ -41,7 +42,6 @@ import type {
 } from '../../schemas/protocols/volume.ts';
 import { removeUnmounted } from '../files/real-remove-tree.ts';
 import * as userPaths from '../files/real-user-paths.ts';
-import { checkUnmounted, isMounted } from '../runtime/mounts.ts';
 import { COPIES } from '../volumes/real.ts';
 import { isAttachedByAttacher } from './csi/attaching.ts';
 import { CsiDrivers } from './csi/drivers.ts';

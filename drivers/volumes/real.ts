@@ -25,12 +25,12 @@ import {
   VolumeProblem,
   type Volumes,
 } from '../../actors/node/ports/volumes.ts';
+import { isMounted, mount, mountsBelow, unmountAll } from '../../messaging/system/mounts.ts';
+import { listenerOf } from '../../messaging/system/processes.ts';
 import { checkPath } from '../files/paths.ts';
 import { removeLocalTree } from '../files/real-remove-tree.ts';
 import { runOnPath } from '../files/real-shares.ts';
 import { type FileSystem, stat, withFileSystem } from '../files/real-user-paths.ts';
-import { isMounted, mount, mountsBelow, unmountAll } from '../runtime/mounts.ts';
-import { listenerOf } from '../runtime/processes.ts';
 import { ensureHostPath } from './real-host-path.ts';
 import { type KubeletDirectories, KubeletPaths } from './real-kubelet-paths.ts';
 import { openSubPath } from './real-subpath.ts';

@@ -3,9 +3,9 @@
 import { chmod, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
-import { mountsOfDevice } from '../../drivers/runtime/mounts.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { enlargeImage, loopDevices } from '../../drivers/storage/real-images.ts';
+import { mountsOfDevice } from '../../messaging/system/mounts.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 
 const COPY_MS = 600_000;
 

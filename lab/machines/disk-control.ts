@@ -8,8 +8,8 @@ import { closeSync, constants, fstatSync, openSync, statfsSync, statSync, writeF
 import { constants as system } from 'node:os';
 import { basename } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { systemPath } from '../../drivers/runtime/processes.ts';
 import { loopDevices } from '../../drivers/storage/real-images.ts';
+import { systemPath } from '../../messaging/system/processes.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
 export interface Disk {

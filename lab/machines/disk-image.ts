@@ -13,12 +13,12 @@ import {
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { namesIn } from '../../daemon/state/state-files.ts';
-import { unmountAll } from '../../drivers/runtime/mounts.ts';
-import { processPolling } from '../../drivers/runtime/processes.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { loopDevices } from '../../drivers/storage/real-images.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll, retry } from '../../messaging/retry.ts';
+import { unmountAll } from '../../messaging/system/mounts.ts';
+import { processPolling } from '../../messaging/system/processes.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { controlDisk, type Disk, isDiskMounted } from './disk-control.ts';
 import { runChecked } from './tools.ts';

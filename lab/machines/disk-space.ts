@@ -4,8 +4,8 @@
 import { spawn } from 'node:child_process';
 import { existsSync, statfsSync, statSync } from 'node:fs';
 import { programPath } from '../../daemon/supervision/roles.ts';
-import { systemPath } from '../../drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { systemPath } from '../../messaging/system/processes.ts';
 import type { Disk } from './disk-control.ts';
 import { hasMount } from './disk-image.ts';
 import { hasNodeDisk, imagesOf, setOutOfSpace } from './node-disk.ts';

@@ -2,8 +2,8 @@
 // The disk-full fault shrinks it to its used size, and healing restores its size.
 import { mkdirSync, statfsSync } from 'node:fs';
 import { statePaths } from '../../daemon/state/state-directory.ts';
-import { isMounted, mount } from '../../drivers/runtime/mounts.ts';
 import { retry } from '../../messaging/retry.ts';
+import { isMounted, mount } from '../../messaging/system/mounts.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { runChecked } from './tools.ts';
 

@@ -1,10 +1,10 @@
 // A lab's active faults. They are stored in a file, so that later commands find them and a restarted machine gets them
 // again. Changes take a lock, and a change that fails or is interrupted is undone.
 import { readFileSync } from 'node:fs';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { retry } from '../../messaging/retry.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { sameJson } from '../../schemas/json.ts';
 import { withLock } from './allocation-lock.ts';

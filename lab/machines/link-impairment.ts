@@ -1,7 +1,8 @@
 // Adds delay and packet loss to a machine's link, in both directions. It uses the kernel's netem if available, and
 // otherwise a relay between the machine's port and its segment. All operations are idempotent.
-import { runProgram } from '../../drivers/runtime/programs.ts';
+
 import type { Clock } from '../../messaging/ports.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { type LabPlan, type MachinePlan, namespaceOf, SWITCH } from './plan.ts';
 import { type LinkImpairment, relayDevices, startRelay, stopRelay, updateRelay } from './relay.ts';
 import { segmentBridge } from './switch.ts';

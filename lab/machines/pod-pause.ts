@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
 import { CGROUP_ROOT } from '../../drivers/runtime/cgroups/cgroups.ts';
 import { freezerAt, IS_FROZEN } from '../../drivers/runtime/cgroups/freezer.ts';
-import { processPolling } from '../../drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
+import { processPolling } from '../../messaging/system/processes.ts';
 import { stateDirectoryOf } from './machine-state.ts';
 import { type LabPlan, labPaths } from './plan.ts';
 

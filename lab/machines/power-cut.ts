@@ -4,8 +4,8 @@
 // volumes that it unmounts.
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { signalProcess } from '../../drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { signalProcess } from '../../messaging/system/processes.ts';
 import { cutDiskPower, powerCutWarning, remountDisk } from './node-disk.ts';
 import { type LabPlan, labPaths, type MachinePlan } from './plan.ts';
 import { powerOf, powerOff, processesOf } from './power.ts';

@@ -5,17 +5,17 @@ import { spawn } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { basename, join } from 'node:path';
+import type { Clock } from '../../messaging/ports.ts';
+import { poll } from '../../messaging/retry.ts';
+import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
+import { isRunning } from '../../messaging/system/process-state.ts';
 import {
   commandLine,
   processPolling,
   signalProcess,
   systemPath,
   withDescendants,
-} from '../../drivers/runtime/processes.ts';
-import type { Clock } from '../../messaging/ports.ts';
-import { poll } from '../../messaging/retry.ts';
-import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
-import { isRunning } from '../../messaging/system/process-state.ts';
+} from '../../messaging/system/processes.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { INIT_LOG, logTail } from './logs.ts';
 import { EXPOSED_MOUNT_POINT } from './machine-state.ts';

@@ -3,8 +3,8 @@
 import { basename, join } from 'node:path';
 import { statePaths } from '../../daemon/state/state-directory.ts';
 import { roleOfCommandLine } from '../../daemon/supervision/roles.ts';
-import { commandLine, signalProcess } from '../../drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { commandLine, signalProcess } from '../../messaging/system/processes.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { stateDirectoryOf } from './machine-state.ts';
 import type { MachinePlan, MachineRole } from './plan.ts';

@@ -4,11 +4,11 @@
 import { spawn } from 'node:child_process';
 import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { commandLine, killAndWait, processPolling, systemPath } from '../../drivers/runtime/processes.ts';
 import { writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
 import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
+import { commandLine, killAndWait, processPolling, systemPath } from '../../messaging/system/processes.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type LabPlan, labPaths, namespaceOf, SWITCH } from './plan.ts';
 import { linksIn, namespacePath } from './tools.ts';

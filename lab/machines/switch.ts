@@ -1,8 +1,8 @@
 // The network of a lab: a switch in its own network namespace with one bridge per segment, routing between the
 // segments, an uplink to the outer system, and a veth pair to each machine. The system's existing routes are not
 // changed.
-import { signalProcess } from '../../drivers/runtime/processes.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
+import { signalProcess } from '../../messaging/system/processes.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import {
   gatewayOf,

@@ -1,6 +1,6 @@
 // Runs ip, bridge, nft and other programs, on the outer system or in one of the lab's network namespaces. A failure
 // becomes a `SETUP` error with the program's stderr.
-import { runProgram } from '../../drivers/runtime/programs.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
 const NAMESPACES = '/run/netns';

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import {
   ADDRESS_LIFETIME_SECONDS,
   MemoryAnnouncedAddresses,
-} from '../../drivers/network/announced-addresses.ts';
+} from '../../actors/node/ports/announced-addresses.ts';
 import { ipvsDeviceName } from '../../drivers/network/ipvs/device.ts';
 import { RealAnnouncedAddresses } from '../../drivers/network/real-announced-addresses.ts';
 import { routeMetric } from '../../drivers/network/real-routes.ts';

@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import type { CgroupLimits } from '../../actors/node/ports/computer.ts';
+import { MemoryCgroups } from '../../actors/node/ports/memory-cgroups.ts';
 import { CGROUP_ROOT, isCgroupV2, removeCgroup } from '../../drivers/runtime/cgroups/cgroups.ts';
 import { containerMemory, containerTasks } from '../../drivers/runtime/cgroups/container-cgroup.ts';
-import { MemoryCgroups } from '../../drivers/runtime/cgroups/memory-cgroups.ts';
 import { podCgroups } from '../../drivers/runtime/cgroups/pod-cgroups.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 

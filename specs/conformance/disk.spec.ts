@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { DiskUsage } from '../../actors/node/ports/computer.ts';
 import { memoryDisk } from '../../drivers/disk/memory.ts';
 import { realDisk } from '../../drivers/disk/real.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { selectSides } from '../support/sides.ts';
 
 const MIB = 1024 ** 2;

@@ -1,7 +1,7 @@
 // Conformance spec for the real and in-memory DNS sockets.
 
+import { DNS_LIMITS } from '../../actors/node/ports/dns-limits.ts';
 import type { DnsListener, DnsSockets } from '../../actors/node/ports/dns-sockets.ts';
-import { DNS_LIMITS } from '../../drivers/dns/limits.ts';
 import { MemoryDnsSockets } from '../../drivers/dns/memory-sockets.ts';
 import { RealDnsSockets } from '../../drivers/dns/real-sockets.ts';
 import { selectSides } from '../support/sides.ts';

@@ -1,10 +1,11 @@
 // Conformance spec for the PodRoutes adapters. The real one runs in a private network namespace, so it needs root and
 // does not change the machine.
+
+import type { PodRoute, PodRoutes } from '../../actors/node/ports/routes.ts';
 import { MemoryPodRoutes } from '../../drivers/network/memory-routes.ts';
 import { RealPodRoutes, type Run } from '../../drivers/network/real-routes.ts';
-import type { PodRoute, PodRoutes } from '../../drivers/network/routes.ts';
 import { vxlanDevice, vxlanIdentifier, vxlanMac } from '../../drivers/network/vxlan.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 
 // The specs spawn many programs, which is slow on a busy machine.

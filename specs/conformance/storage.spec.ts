@@ -4,9 +4,9 @@ import { mkdtemp, open, readdir, readFile, rm, stat, statfs, truncate, writeFile
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { LOCAL_PATH, LOOP, type NodeVolume } from '../../actors/node/ports/storage.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { detachLoopDevicesBelow } from '../../drivers/storage/real-images.ts';
 import { describeVolumes } from '../../drivers/storage/real-locations.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import type { VolumeSource } from '../../schemas/protocols/volume.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 import { type Side, sides } from '../support/storage-sides.ts';

@@ -17,9 +17,9 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { IN_MEMORY, type Payload, type Volumes } from '../../actors/node/ports/volumes.ts';
-import { mountsBelow } from '../../drivers/runtime/mounts.ts';
 import { MemoryVolumes } from '../../drivers/volumes/memory.ts';
 import { openVolumes, removeVolumes } from '../../drivers/volumes/real.ts';
+import { mountsBelow } from '../../messaging/system/mounts.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 
 interface Side {

@@ -3,7 +3,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { securityOf } from '../../actors/node/agent/container/security.ts';
 import type { NodeScope } from '../../actors/node/agent/scope.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { SecurityContext } from '../../schemas/pod/security.ts';
 import { startRealRuntime } from '../support/real-runtime.ts';

@@ -2,9 +2,9 @@
 import { mkdir, mkdtemp, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { LOCAL_PATH, LOOP, type NodeVolume } from '../../actors/node/ports/storage.ts';
-import { mount, mountsBelow, unmount } from '../../drivers/runtime/mounts.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { removeVolumes } from '../../drivers/volumes/real.ts';
+import { mount, mountsBelow, unmount } from '../../messaging/system/mounts.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { storageParts } from '../support/storage-process.ts';
 
 // Under emulation, each program takes about 0.1 s.

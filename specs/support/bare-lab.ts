@@ -1,7 +1,6 @@
 // Lab machines that run no cluster, for a spec that runs `troupe up` on them as a user does.
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { markLabComplete } from '../../lab/machines/completeness.ts';
 import { createLab } from '../../lab/machines/creation.ts';
 import { serveImages } from '../../lab/machines/images.ts';
@@ -12,6 +11,7 @@ import { enterMachineCommand, powerOn } from '../../lab/machines/power.ts';
 import { waitForRegistry } from '../../lab/machines/ready.ts';
 import { removeLab } from '../../lab/machines/removal.ts';
 import { systemClock } from '../../messaging/system/index.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { labLeftovers } from './lab.ts';
 import { newerServer } from './newer-server.ts';
 import { MAIN } from './real-cluster.ts';

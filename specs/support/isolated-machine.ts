@@ -4,11 +4,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { withDescendants } from '../../drivers/runtime/processes.ts';
-import { type ProgramResult, runProgram } from '../../drivers/runtime/programs.ts';
 import { pushImage } from '../../lab/registry/image.ts';
 import { buildBusybox, buildPause } from '../../lab/registry/images.ts';
 import { startRegistry } from '../../lab/registry/registry.ts';
+import { withDescendants } from '../../messaging/system/processes.ts';
+import { type ProgramResult, runProgram } from '../../messaging/system/programs.ts';
 import { MAIN, until } from './real-cluster.ts';
 
 export const MIRROR = 'http://127.0.0.1:5000';

@@ -1,11 +1,11 @@
 import { readFile } from 'node:fs/promises';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import type { FaultTarget, Heal, WorldFault } from '../../lab/engine/world.ts';
 import { readFaults } from '../../lab/machines/faults.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
 import { LeaseClient } from '../../lab/machines/scenario/lease-client.ts';
 import { MachineWorld } from '../../lab/machines/scenario/machine-world.ts';
 import { systemClock, systemRandom } from '../../messaging/system/index.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { type SpecLab, startLab } from './lab.ts';
 import { busybox, containerPids, until } from './real-cluster.ts';
 

@@ -7,12 +7,12 @@ import { type Client, clientOf } from '../../client/index.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
 import { cgroupFolders } from '../../drivers/runtime/cgroups/cgroups.ts';
-import { type ProgramResult, runProgram } from '../../drivers/runtime/programs.ts';
 import { readLab } from '../../lab/machines/lab.ts';
 import { type LabPlan, labPaths, namespaceOf, SWITCH, uplinkName } from '../../lab/machines/plan.ts';
 import { enterMachineCommand } from '../../lab/machines/power.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
+import { type ProgramResult, runProgram } from '../../messaging/system/programs.ts';
 import { newerServer } from './newer-server.ts';
 import { type CommandResult, MAIN, troupe } from './real-cluster.ts';
 

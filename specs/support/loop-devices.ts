@@ -1,5 +1,5 @@
 // Finds the loop devices that a spec has attached.
-import { runProgram } from '../../drivers/runtime/programs.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 
 /** Lists the loop devices backed by files under a directory. Devices marked autoclear count as released. */
 export async function loopDevicesUnder(root: string): Promise<string[]> {

@@ -9,8 +9,8 @@ import { IpvsPacketRules } from '../../drivers/network/ipvs/real-rules.ts';
 import { RealPacketRules } from '../../drivers/network/nftables/real-rules.ts';
 import type { Run } from '../../drivers/network/real-routes.ts';
 import { MemoryPacketRules } from '../../drivers/proxy/memory-rules.ts';
-import { type ProgramResult, runProgram } from '../../drivers/runtime/programs.ts';
 import { ManualClock, seededRandom } from '../../messaging/memory/index.ts';
+import { type ProgramResult, runProgram } from '../../messaging/system/programs.ts';
 
 export const BRIDGE = 'troupe0123456ab';
 export const OWN_POD_CIDR = '10.244.1.0/24';

@@ -1,7 +1,7 @@
 // Partitions a running process from the network by dropping its TCP traffic in both directions. The nftables rules
 // match only the ports of that process.
 import { readdir, readFile, readlink } from 'node:fs/promises';
-import { runProgram } from '../../drivers/runtime/programs.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 
 /**
  * Resolves to the function that heals the partition. New connections to `newPorts` are dropped too, so no other process

@@ -10,14 +10,14 @@ import { type Containerd, startContainerd } from '../../drivers/runtime/containe
 import { containerdPaths } from '../../drivers/runtime/containerd/containerd-config.ts';
 import { removeContainerd } from '../../drivers/runtime/containerd/containerd-removal.ts';
 import { connectCri } from '../../drivers/runtime/cri/cri.ts';
-import { commandLine } from '../../drivers/runtime/processes.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { openVolumes, removeVolumes } from '../../drivers/volumes/real.ts';
 import { pushImage } from '../../lab/registry/image.ts';
 import { buildBusybox, buildPause } from '../../lab/registry/images.ts';
 import { type Registry, startRegistry } from '../../lab/registry/registry.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
+import { commandLine } from '../../messaging/system/processes.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 
 const PREFIX = '/tmp/troupe-rt-';
 /** The file that holds the spec's PID. */

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp } from 'node:fs/promises';
-import { mountsBelow } from '../../drivers/runtime/mounts.ts';
+import { mountsBelow } from '../../messaging/system/mounts.ts';
 import { until } from './real-cluster.ts';
 
 export interface Share {

@@ -5,13 +5,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { LOCAL_PATH, type Storage } from '../../actors/node/ports/storage.ts';
 import type { Volumes } from '../../actors/node/ports/volumes.ts';
-import { mountsBelow } from '../../drivers/runtime/mounts.ts';
 import { MemoryStorage } from '../../drivers/storage/memory.ts';
 import { damageSnapshot } from '../../drivers/storage/memory-snapshots.ts';
 import { openStorage } from '../../drivers/storage/real.ts';
 import { MemoryVolumes } from '../../drivers/volumes/memory.ts';
 import { openVolumes, removeVolumes } from '../../drivers/volumes/real.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
+import { mountsBelow } from '../../messaging/system/mounts.ts';
 import { loopDevicesUnder } from './loop-devices.ts';
 import { restic } from './restic.ts';
 

@@ -2,8 +2,8 @@
 import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { mount, unmount } from '../../drivers/runtime/mounts.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
+import { mount, unmount } from '../../messaging/system/mounts.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 
 export interface VolatileDisk {
   readonly path: string;

@@ -1,8 +1,8 @@
 // A lab for volume specs: two machines with their own disks, pods that use claims on them, and shared helpers.
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { type SpecLab, startLab } from './lab.ts';

@@ -7,13 +7,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { NodeVolume, Storage } from '../../actors/node/ports/storage.ts';
 import type { Volumes } from '../../actors/node/ports/volumes.ts';
-import { mountsBelow } from '../../drivers/runtime/mounts.ts';
-import { processPolling } from '../../drivers/runtime/processes.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { openStorage } from '../../drivers/storage/real.ts';
 import { openVolumes, removeVolumes } from '../../drivers/volumes/real.ts';
 import { poll } from '../../messaging/retry.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
+import { mountsBelow } from '../../messaging/system/mounts.ts';
+import { processPolling } from '../../messaging/system/processes.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 
 const DRIVER = 'csi-loop.troupe.dev';
 const MIB = 2 ** 20;

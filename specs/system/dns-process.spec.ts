@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { createConnection } from 'node:net';
+import { DNS_LIMITS } from '../../actors/node/ports/dns-limits.ts';
 import { connectDnsProcess, dnsProcesses, removeDnsProcess } from '../../drivers/computer/dns-process.ts';
-import { DNS_LIMITS } from '../../drivers/dns/limits.ts';
 import { RealDnsSockets } from '../../drivers/dns/real-sockets.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { resolveService } from '../support/dns.ts';

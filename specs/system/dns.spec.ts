@@ -1,12 +1,12 @@
 // Cluster DNS on a real machine, queried with dig from the node and nslookup from pods. Covers UDP and TCP, endpoint
 // changes, a comparison with CoreDNS, a NATS outage, and faults of the agent and of the DNS process.
 
+import { DNS_LIMITS } from '../../actors/node/ports/dns-limits.ts';
 import { nodeResourceNames, statePaths } from '../../daemon/state/state-directory.ts';
 import { dnsProcesses } from '../../drivers/computer/dns-process.ts';
-import { DNS_LIMITS } from '../../drivers/dns/limits.ts';
 import { RealDnsSockets } from '../../drivers/dns/real-sockets.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { systemClock } from '../../messaging/system/index.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { differencesFromCoreDns } from '../support/coredns.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { NODE_ROOT, VOLUME_PATH } from '../../cli/docker/locations.ts';
 import { onNodeRoot } from '../../cli/docker/node-root.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 
 const FILES = `${NODE_ROOT}/files`;
 /** The user's folder is mounted at /srv/db, and has the file `rows`. */

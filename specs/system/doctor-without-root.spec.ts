@@ -4,8 +4,8 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { findServer } from '../../messaging/nats-server/binary.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { kubectl } from '../support/kubectl.ts';
 
 const PREPARE = String.raw`

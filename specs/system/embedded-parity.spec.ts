@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
 import { decode, encode } from 'dns-packet';
-import { gatewayAddress } from '../../drivers/network/gateway.ts';
+import { gatewayAddress } from '../../schemas/pod-gateway.ts';
 import { waitLimit } from '../support/load.ts';
 import { until } from '../support/real-cluster.ts';
 import { application, startWithLibrary, startWithUp, type WholeCluster } from '../support/whole-cluster.ts';

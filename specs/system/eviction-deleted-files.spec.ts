@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { deletedFileBytes } from '../../drivers/pressure/real-deleted-files.ts';
-import { mount, unmountAll } from '../../drivers/runtime/mounts.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
+import { mount, unmountAll } from '../../messaging/system/mounts.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 
 const MIB = 2 ** 20;
 /** `make` writes a shell of 4 MiB, and `hold` starts a process that inherits the open files. */

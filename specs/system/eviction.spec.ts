@@ -1,8 +1,8 @@
 // Eviction for disk pressure with real containers, on a small disk that holds only containerd's data.
 import { mkdir, mkdtemp, rm, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { mount } from '../../drivers/runtime/mounts.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
+import { mount } from '../../messaging/system/mounts.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { waitLimit } from '../support/load.ts';
 import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 

@@ -7,9 +7,9 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { nodeResourceNames, statePaths } from '../../daemon/state/state-directory.ts';
 import { SUPERVISE } from '../../daemon/supervision/roles.ts';
-import { gatewayAddress } from '../../drivers/network/gateway.ts';
-import { allProcesses, commandLine, signalProcess } from '../../drivers/runtime/processes.ts';
 import { isRunning } from '../../messaging/system/process-state.ts';
+import { allProcesses, commandLine, signalProcess } from '../../messaging/system/processes.ts';
+import { gatewayAddress } from '../../schemas/pod-gateway.ts';
 import { waitLimit } from '../support/load.ts';
 import { followGuide, SHIPPED_RULES, startPrometheus } from '../support/prometheus.ts';
 import {

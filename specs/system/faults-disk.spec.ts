@@ -4,8 +4,8 @@ import { rm, statfs } from 'node:fs/promises';
 import path from 'node:path';
 import { connectWithContext } from '../../daemon/connect.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { clock, codeOf } from '../conformance/worlds.ts';
 import { troupe, until } from '../support/real-cluster.ts';
 

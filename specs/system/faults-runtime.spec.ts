@@ -2,7 +2,7 @@
 // each fault in the pod's status, and nothing is lost. The tests share one cluster, as a user's workloads would.
 import { mkdir, readFile } from 'node:fs/promises';
 import path from 'node:path';
-import { runProgram } from '../../drivers/runtime/programs.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { waitLimit } from '../support/load.ts';
 import {

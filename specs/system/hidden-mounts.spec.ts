@@ -10,7 +10,7 @@ import {
   sharedMounts,
   unmount,
   unmountAll,
-} from '../../drivers/runtime/mounts.ts';
+} from '../../messaging/system/mounts.ts';
 
 const source = `hidden${process.pid}`;
 let top: string;

@@ -3,11 +3,11 @@ import { mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promise
 import { type InternalStorage, LOCAL_PATH, LOOP, type NodeVolume } from '../../actors/node/ports/storage.ts';
 import type { Volumes } from '../../actors/node/ports/volumes.ts';
 import { checkAnswers, findHungShares, SHARE_LIMITS } from '../../drivers/files/real-shares.ts';
-import { mount, mountsBelow, unmountAll } from '../../drivers/runtime/mounts.ts';
-import { allProcesses, commandLine } from '../../drivers/runtime/processes.ts';
 import { openStorage } from '../../drivers/storage/real.ts';
 import { openVolumes } from '../../drivers/volumes/real.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
+import { mount, mountsBelow, unmountAll } from '../../messaging/system/mounts.ts';
+import { allProcesses, commandLine } from '../../messaging/system/processes.ts';
 import { injectLimits } from '../support/limits.ts';
 import { until } from '../support/real-cluster.ts';
 import { mountShare, type Share } from '../support/share.ts';

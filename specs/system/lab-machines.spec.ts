@@ -2,10 +2,10 @@
 // partitioned, paused, killed and restarted. `lab down` must leave nothing behind, even after an interrupted `lab up`.
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { labPaths, namespaceOf } from '../../lab/machines/plan.ts';
 import { initPidOf } from '../../lab/machines/power.ts';
 import { listNetworkNamespaces } from '../../lab/machines/tools.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { kubectl } from '../support/kubectl.ts';
 import { labLeftovers, type SpecLab, startLab } from '../support/lab.ts';
 import { troupe, until } from '../support/real-cluster.ts';

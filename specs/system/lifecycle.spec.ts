@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { startNatsServer } from '../../daemon/nats-server/index.ts';
 import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { roleProcesses } from '../../daemon/supervision/roles.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { addProgram } from '../support/image-programs.ts';
 import { waitLimit } from '../support/load.ts';
 import { busybox, leftovers, startRealCluster, troupe, until } from '../support/real-cluster.ts';

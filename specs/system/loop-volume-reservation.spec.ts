@@ -5,8 +5,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { LOCAL_PATH, LOOP, type NodeVolume, type Storage } from '../../actors/node/ports/storage.ts';
 import type { Volumes } from '../../actors/node/ports/volumes.ts';
-import { mount, unmount } from '../../drivers/runtime/mounts.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { openStorage } from '../../drivers/storage/real.ts';
 import {
   attachImage,
@@ -16,6 +14,8 @@ import {
 } from '../../drivers/storage/real-images.ts';
 import { openVolumes, removeVolumes } from '../../drivers/volumes/real.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
+import { mount, unmount } from '../../messaging/system/mounts.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 
 const MIB = 2 ** 20;
 const TARGET_PATH = 'claims/a/data';

@@ -1,7 +1,7 @@
 // Two machines with common real-world settings: a VPN route to 10.0.0.0/8, Docker's FORWARD policy, and, on the first,
 // containerd 2.x with the distribution's crun. The tests depend on their order.
 import path from 'node:path';
-import { runProgram } from '../../drivers/runtime/programs.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { type IsolatedMachine, MIRROR, startIsolatedMachine } from '../support/isolated-machine.ts';
 import { busybox } from '../support/real-cluster.ts';

@@ -1,6 +1,6 @@
 // The tables of NetworkPolicies in the kernel, in a network namespace of their own.
 import { policyScript } from '../../drivers/firewall/table.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 
 const BRIDGE = 'troupe000000000';
 /** 0.9.0 has all rules in one table. */

@@ -3,7 +3,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { bridgeName, cniConfDir } from '../../drivers/network/cni.ts';
 import { RealPodNetwork, removePodNetwork } from '../../drivers/network/real-network.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 
 test('after a pod CIDR change only the new range is used, and the bridge keeps its MAC address when a pod attaches', async () => {
   const directory = await mkdtemp('/tmp/troupe-network-');

@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'n
 import { join, resolve } from 'node:path';
 import { CGROUP_ROOT, isCgroupV2 } from '../../drivers/runtime/cgroups/cgroups.ts';
 import { thawPods, whileFrozen } from '../../drivers/runtime/cgroups/freezer.ts';
-import { commandLine, withDescendants } from '../../drivers/runtime/processes.ts';
+import { commandLine, withDescendants } from '../../messaging/system/processes.ts';
 
 jest.setTimeout(60_000);
 const PARENT = `/troupe-freezer-${process.pid}`;

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import path from 'node:path';
-import { mountsBelow } from '../../drivers/runtime/mounts.ts';
+import { mountsBelow } from '../../messaging/system/mounts.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { OCI_RUNTIMES } from '../support/containerd-2.ts';

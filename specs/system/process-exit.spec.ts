@@ -9,10 +9,10 @@ import { startNatsServer } from '../../daemon/nats-server/index.ts';
 import { terminateProcesses } from '../../daemon/supervision/roles.ts';
 import { terminateContainerd } from '../../drivers/runtime/containerd/containerd.ts';
 import { containerdPaths } from '../../drivers/runtime/containerd/containerd-config.ts';
-import { commandLine, killAndWait } from '../../drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { isExiting, isRunning } from '../../messaging/system/process-state.ts';
+import { commandLine, killAndWait } from '../../messaging/system/processes.ts';
 
 const LISTENER = `
   globalThis.heap = Buffer.alloc(200e6, 1);

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { commandLine, findProgram, withDescendants } from '../../drivers/runtime/processes.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
+import { commandLine, findProgram, withDescendants } from '../../messaging/system/processes.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 
 test('runProgram returns the exit code, stdout and stderr', async () => {
   expect(await runProgram('sh', ['-c', 'cat; echo no >&2; exit 3'], 'in')).toEqual({

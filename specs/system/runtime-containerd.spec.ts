@@ -12,11 +12,11 @@ import { withLostSandboxRecovery } from '../../drivers/runtime/containerd/lost-s
 import { watchMissedExits } from '../../drivers/runtime/containerd/missed-exits.ts';
 import { reapStrayShims } from '../../drivers/runtime/containerd/stray-shims.ts';
 import { withSyncedLayers } from '../../drivers/runtime/containerd/synced-layers.ts';
-import { commandLine, findContainerd, processPolling, shimsOf } from '../../drivers/runtime/processes.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { silentTrace } from '../../index.ts';
 import { poll } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
+import { commandLine, findContainerd, processPolling, shimsOf } from '../../messaging/system/processes.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { type RealRuntime, startRealRuntime } from '../support/real-runtime.ts';
 
 const FORWARDING = '/proc/sys/net/ipv4/ip_forward';

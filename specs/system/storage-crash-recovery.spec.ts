@@ -7,9 +7,9 @@ import { appendFile, mkdir, mkdtemp, readdir, readFile, rm } from 'node:fs/promi
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { LOOP } from '../../actors/node/ports/storage.ts';
-import { mountsBelow } from '../../drivers/runtime/mounts.ts';
-import { runProgram } from '../../drivers/runtime/programs.ts';
 import { removeVolumes } from '../../drivers/volumes/real.ts';
+import { mountsBelow } from '../../messaging/system/mounts.ts';
+import { runProgram } from '../../messaging/system/programs.ts';
 import { relayDriver } from '../support/csi-relay.ts';
 import { until } from '../support/real-cluster.ts';
 import { attachment, NAME, provisionTestVolume, storageParts } from '../support/storage-process.ts';

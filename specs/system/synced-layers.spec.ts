@@ -7,9 +7,9 @@ import {
   DEFAULT_SANDBOX_IMAGE,
 } from '../../drivers/runtime/containerd/containerd-config.ts';
 import { withSyncedLayers } from '../../drivers/runtime/containerd/synced-layers.ts';
-import { mount, unmount } from '../../drivers/runtime/mounts.ts';
 import { silentTrace } from '../../index.ts';
 import { digestOf } from '../../lab/registry/image.ts';
+import { mount, unmount } from '../../messaging/system/mounts.ts';
 import { waitLimit } from '../support/load.ts';
 import { startRealCluster } from '../support/real-cluster.ts';
 import { startRealRuntime } from '../support/real-runtime.ts';

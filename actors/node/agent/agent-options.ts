@@ -1,10 +1,9 @@
 // The options of an agent: its ports to the computer and the cluster, the computer's capacity, and limits. Each
 // optional field documents its default.
 
-import type { AnnouncedAddresses } from '../../../drivers/network/announced-addresses.ts';
-import type { PodRoutes } from '../../../drivers/network/routes.ts';
 import type { World } from '../../../messaging/ports.ts';
 import type { Taint } from '../../../schemas/pod/affinity.ts';
+import type { AnnouncedAddresses } from '../ports/announced-addresses.ts';
 import type { Cgroups, ComputerLevels, DiskUsage, Files } from '../ports/computer.ts';
 import type { DnsSockets } from '../ports/dns-sockets.ts';
 import type { Firewall } from '../ports/firewall.ts';
@@ -13,6 +12,7 @@ import type { PendingConnections } from '../ports/pending-connections.ts';
 import type { PodRequests } from '../ports/pod-requests.ts';
 import type { Prober } from '../ports/prober.ts';
 import type { ApiRelay, NatsRelay, PacketRules } from '../ports/proxy.ts';
+import type { PodRoutes } from '../ports/routes.ts';
 import type { Runtime } from '../ports/runtime.ts';
 import type { Storage } from '../ports/storage.ts';
 import type { Volumes } from '../ports/volumes.ts';

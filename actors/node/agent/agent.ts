@@ -2,12 +2,12 @@
 // Pods keep running while NATS or the runtime is unavailable, and the agent reconnects automatically. It does not
 // schedule pods or write to the cluster's store; its durable state is in private files.
 
-import { MemoryCgroups } from '../../../drivers/runtime/cgroups/memory-cgroups.ts';
 import type { Subscription } from '../../../messaging/ports.ts';
 import { exponential, poll, retryUntilAborted } from '../../../messaging/retry.ts';
 import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { SHARES_UNAVAILABLE } from '../../../schemas/node.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
+import { MemoryCgroups } from '../ports/memory-cgroups.ts';
 import type { MetricsServer, PodMeter } from '../ports/metrics.ts';
 import type { Agent, ManagedAgent } from './agent-handle.ts';
 import type { AgentOptions, AgentPod } from './agent-options.ts';

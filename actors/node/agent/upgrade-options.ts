@@ -1,8 +1,8 @@
 // COMPAT(0.2.0): converts the former names of the agent's options, limits and driver methods.
-import type { AnnouncedAddresses } from '../../../drivers/network/announced-addresses.ts';
-import type { PodRoutes } from '../../../drivers/network/routes.ts';
+import type { AnnouncedAddresses } from '../ports/announced-addresses.ts';
 import type { PodMessage, PodRequest, PodRequests } from '../ports/pod-requests.ts';
 import type { PacketRules } from '../ports/proxy.ts';
+import type { PodRoutes } from '../ports/routes.ts';
 import type { AgentOptions } from './agent-options.ts';
 import { RENAMED_LIMITS, type WithKeep } from './deprecated-options.ts';
 

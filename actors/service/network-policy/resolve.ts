@@ -1,6 +1,5 @@
 // Resolves NetworkPolicies into the addresses and port numbers that the pods of one node may use.
 
-import { gatewayAddress } from '../../../drivers/network/gateway.ts';
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { blockSpans, includes, merged, spansOf, without } from '../../../schemas/address-spans.ts';
 import type { PolicyPeer, PolicyPort } from '../../../schemas/network-policy.ts';
@@ -8,6 +7,7 @@ import { orThrow } from '../../../schemas/or-throw.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 import { isSidecar } from '../../../schemas/pod/resource-amounts.ts';
+import { gatewayAddress } from '../../../schemas/pod-gateway.ts';
 import type {
   Allowance,
   Isolation,

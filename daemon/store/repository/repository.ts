@@ -3,9 +3,9 @@
 import { writeFileSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { VolumeProblem } from '../../../actors/node/ports/volumes.ts';
-import type { ProgramResult } from '../../../drivers/runtime/programs.ts';
 import { Restic } from '../../../drivers/storage/real-snapshots/restic.ts';
 import { outputOf } from '../../../drivers/storage/real-snapshots/tool.ts';
+import type { ProgramResult } from '../../../messaging/system/programs.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Transfer } from '../saved-stream.ts';
 import { type BackupLabels, backupsIn, type StoredBackup, shortId, tagsOf } from './catalogue.ts';

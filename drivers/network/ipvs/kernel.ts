@@ -1,7 +1,8 @@
 // Reads and writes the IPVS table, the node's dummy interface and its nftables filter, using ipvsadm(8), ip(8) and
 // nft(8). The caller decides what to write.
+
+import { type ProgramResult, runProgram } from '../../../messaging/system/programs.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { type ProgramResult, runProgram } from '../../runtime/programs.ts';
 import { loadBridgeNetfilter } from '../bridge-netfilter.ts';
 import { serviceTableName } from '../nftables/base-table.ts';
 import type { Run } from '../real-routes.ts';

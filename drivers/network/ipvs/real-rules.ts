@@ -6,8 +6,8 @@
 // last. The next `reconcile` repairs a partial update.
 
 import type { PacketRules, PortRoute, PortRoutes } from '../../../actors/node/ports/proxy.ts';
+import { runProgram } from '../../../messaging/system/programs.ts';
 import { POD_NETWORK } from '../../../schemas/addresses.ts';
-import { runProgram } from '../../runtime/programs.ts';
 import { UdpFlowCleaner } from '../nftables/flow-cleaner.ts';
 import type { Run } from '../real-routes.ts';
 import { ipvsChangeScript, withDrainingTargets } from './change.ts';

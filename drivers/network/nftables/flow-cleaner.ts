@@ -1,7 +1,7 @@
 // Deletes the conntrack entries of UDP flows that are routed to the wrong target or not at all, so that their next
 // packet is routed again. flows.ts selects them.
 import type { PortRoutes } from '../../../actors/node/ports/proxy.ts';
-import { gatewayAddress } from '../gateway.ts';
+import { gatewayAddress } from '../../../schemas/pod-gateway.ts';
 import { parseInterfaceAddresses } from '../ipvs/device.ts';
 import type { Run } from '../real-routes.ts';
 import { mayLeaveStaleFlows, staleFlows, type UdpFrontends, udpFrontendsOf } from './flows.ts';

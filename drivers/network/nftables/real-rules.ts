@@ -3,9 +3,9 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { PacketRules, PortRoutes } from '../../../actors/node/ports/proxy.ts';
+import { type ProgramResult, runProgram } from '../../../messaging/system/programs.ts';
 import { POD_NETWORK } from '../../../schemas/addresses.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { type ProgramResult, runProgram } from '../../runtime/programs.ts';
 import { loadBridgeNetfilter } from '../bridge-netfilter.ts';
 import type { Run } from '../real-routes.ts';
 import { type BaseTableOptions, baseTableScript, serviceTableName } from './base-table.ts';

@@ -1,6 +1,7 @@
 // Deletes one of a node's nftables tables.
+
+import { runProgram } from '../../../messaging/system/programs.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { runProgram } from '../../runtime/programs.ts';
 
 /**
  * Returns the script that deletes a table. It adds the table first, so that it succeeds if the table does not exist.

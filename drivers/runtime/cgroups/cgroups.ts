@@ -3,7 +3,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { readdir, readFile, rmdir } from 'node:fs/promises';
 import path from 'node:path';
-import { normalizeCgroupPath } from './cgroup-path.ts';
+import { normalizeCgroupPath } from '../../../actors/node/ports/cgroup-path.ts';
 
 export const CGROUP_ROOT = '/sys/fs/cgroup';
 /** cgroup v1 reports "no limit" as a huge page-aligned number, above this value. */

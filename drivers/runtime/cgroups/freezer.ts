@@ -7,11 +7,11 @@ import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { normalizeCgroupPath } from '../../../actors/node/ports/cgroup-path.ts';
 import { poll } from '../../../messaging/retry.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
+import { systemPath } from '../../../messaging/system/processes.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { systemPath } from '../processes.ts';
-import { normalizeCgroupPath } from './cgroup-path.ts';
 import { CGROUP_ROOT, isCgroupV2 } from './cgroups.ts';
 
 const V1 = { tree: 'freezer', control: 'freezer.state', on: 'FROZEN', off: 'THAWED', state: 'freezer.state' };

@@ -1,7 +1,7 @@
 // Hides the cgroup v2 hierarchy of a cgroup v1 computer in containerd's mount namespace, because crun rejects that
 // hybrid layout. Unmounting it is not enough: crun then writes to the empty mount point, which systemd has made
 // read-only. So the namespace gets its own /sys/fs/cgroup, with only the v1 hierarchies and the links to them.
-import { runProgram } from '../programs.ts';
+import { runProgram } from '../../../messaging/system/programs.ts';
 
 /** For a shell with `set -e`, in a mount namespace with its own /run/containerd. */
 export const HIDE_UNIFIED_SCRIPT = `root=/sys/fs/cgroup copy=/run/containerd/cgroup

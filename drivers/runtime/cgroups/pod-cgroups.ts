@@ -2,9 +2,9 @@
 // or v2 (unified). It uses the kernel's file names and units. `bound` sets the limits, and `boundsOf` reads them.
 import { mkdir, readFile, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
+import { normalizeCgroupPath } from '../../../actors/node/ports/cgroup-path.ts';
 import type { CgroupLimits, Cgroups } from '../../../actors/node/ports/computer.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { normalizeCgroupPath } from './cgroup-path.ts';
 import { CGROUP_ROOT, isCgroupV2, removeCgroup, UNLIMITED_BYTES } from './cgroups.ts';
 import { vacateContainerCgroup } from './container-cgroup.ts';
 import { whileFrozen } from './freezer.ts';

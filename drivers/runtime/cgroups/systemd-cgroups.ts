@@ -2,12 +2,12 @@
 // Limits are set as unit properties: systemd overwrites the files of its cgroups whenever it reloads. `bound` sets the
 // limits, and `boundsOf` reads them.
 import path from 'node:path';
+import { normalizeCgroupPath } from '../../../actors/node/ports/cgroup-path.ts';
 import type { CgroupLimits, Cgroups } from '../../../actors/node/ports/computer.ts';
 import type { Runtime } from '../../../actors/node/ports/runtime.ts';
 import type { SandboxConfig } from '../../../actors/node/ports/runtime-types.ts';
+import { type ProgramResult, runProgram } from '../../../messaging/system/programs.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { type ProgramResult, runProgram } from '../programs.ts';
-import { normalizeCgroupPath } from './cgroup-path.ts';
 import { cgroupFolders } from './cgroups.ts';
 import { whileFrozen } from './freezer.ts';
 import { cpuWeightOf, PERIOD_MICROS, podCgroups } from './pod-cgroups.ts';

@@ -3,8 +3,8 @@
 import { access, constants, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
+import type { ProgramResult } from '../../../messaging/system/programs.ts';
 import { labelErrors } from '../../../schemas/names.ts';
-import type { ProgramResult } from '../programs.ts';
 import { additionError, type ConfigAdditions } from './config-additions.ts';
 import { CRI } from './containerd-config.ts';
 import type { Programs } from './oci-runtimes.ts';

@@ -4,10 +4,10 @@ import { spawn } from 'node:child_process';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { ImageImport, Runtime } from '../../../actors/node/ports/runtime.ts';
+import { systemPath } from '../../../messaging/system/processes.ts';
+import { runProgram } from '../../../messaging/system/programs.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { CONTAINERD_NAMESPACE } from '../cri/cri-events.ts';
-import { systemPath } from '../processes.ts';
-import { runProgram } from '../programs.ts';
 
 const MAX_ERROR_LENGTH = 2_048;
 const SYNC_TIMEOUT_MS = 600_000;

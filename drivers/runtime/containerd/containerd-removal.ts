@@ -6,13 +6,18 @@ import { type Runtime, runtimeErrorKind, type Sandbox } from '../../../actors/no
 import { inParallel } from '../../../messaging/parallel.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { poll } from '../../../messaging/retry.ts';
+import { parseMounts } from '../../../messaging/system/mount-table.ts';
+import { unmountAll } from '../../../messaging/system/mounts.ts';
+import {
+  killAndWait,
+  processPolling,
+  shimsOf,
+  withDescendants,
+} from '../../../messaging/system/processes.ts';
 import { removeLocalTree } from '../../files/real-remove-tree.ts';
 import { cgroupFolders, removeCgroup } from '../cgroups/cgroups.ts';
 import { connectCri } from '../cri/cri.ts';
 import { DEADLINE_MS } from '../cri/cri-call.ts';
-import { parseMounts } from '../mount-table.ts';
-import { unmountAll } from '../mounts.ts';
-import { killAndWait, processPolling, shimsOf, withDescendants } from '../processes.ts';
 import { launchContainerd, runningContainerd, terminateContainerd } from './containerd.ts';
 import { type ContainerdPaths, containerdPaths } from './containerd-config.ts';
 import { describeMissedExits, missedExits } from './missed-exits.ts';

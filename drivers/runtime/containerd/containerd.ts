@@ -11,12 +11,8 @@ import path from 'node:path';
 import { writeDurably } from '../../../messaging/nats-server/durable-file.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { poll } from '../../../messaging/retry.ts';
+import { sharedMounts } from '../../../messaging/system/mounts.ts';
 import { isExiting, statOf } from '../../../messaging/system/process-state.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
-import { HIDE_UNIFIED_SCRIPT, hideUnifiedCgroups } from '../cgroups/hybrid-cgroups.ts';
-import { connectCri } from '../cri/cri.ts';
-import { sharedMounts } from '../mounts.ts';
-import { protectFromOomKiller } from '../oom-score.ts';
 import {
   findContainerd,
   findProgram,
@@ -25,8 +21,12 @@ import {
   shimsOf,
   signalProcess,
   systemPath,
-} from '../processes.ts';
-import { runProgram } from '../programs.ts';
+} from '../../../messaging/system/processes.ts';
+import { runProgram } from '../../../messaging/system/programs.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { HIDE_UNIFIED_SCRIPT, hideUnifiedCgroups } from '../cgroups/hybrid-cgroups.ts';
+import { connectCri } from '../cri/cri.ts';
+import { protectFromOomKiller } from '../oom-score.ts';
 import {
   type ContainerdPaths,
   containerdConfig,

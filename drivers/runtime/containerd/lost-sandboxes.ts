@@ -6,7 +6,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import type { Runtime } from '../../../actors/node/ports/runtime.ts';
 import type { Clock } from '../../../messaging/ports.ts';
-import { shimsOf, shimTask, signalProcess, withDescendants } from '../processes.ts';
+import { shimsOf, shimTask, signalProcess, withDescendants } from '../../../messaging/system/processes.ts';
 
 /** The errors of crun and runc for an unknown task. */
 const UNKNOWN_TASK = /error opening file `[^`]*\/status`: No such file or directory|container does not exist/;

@@ -1,7 +1,8 @@
 // Selects the OCI runtime of a private containerd. crun starts containers faster than runc, but before 1.14.3 it
 // rejects the runtime-spec version that containerd 2.x writes, with "unknown version specified".
+
+import type { ProgramResult } from '../../../messaging/system/programs.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ProgramResult } from '../programs.ts';
 
 const CRUN_FOR_CONTAINERD_2 = '1.14.3';
 

@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { rename } from 'node:fs/promises';
 import path from 'node:path';
 import { serialQueue } from '../../../messaging/serial-queue.ts';
-import { runProgram } from '../programs.ts';
+import { runProgram } from '../../../messaging/system/programs.ts';
 
 const BATCH = 32;
 

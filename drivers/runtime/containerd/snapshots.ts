@@ -3,13 +3,13 @@
 import { promisify } from 'node:util';
 import { type ClientReadableStream, credentials, Metadata } from '@grpc/grpc-js';
 import type { Clock } from '../../../messaging/ports.ts';
+import { runProgram } from '../../../messaging/system/programs.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { loadCriProtocol } from '../cri/cri.ts';
 import { DEADLINE_MS } from '../cri/cri-call.ts';
 import { GRPC, type GrpcFailure } from '../cri/cri-errors.ts';
 import { CONTAINERD_NAMESPACE } from '../cri/cri-events.ts';
 import type { Wire } from '../cri/cri-shapes.ts';
-import { runProgram } from '../programs.ts';
 
 /** The lease of a sandbox has no expiry. */
 const TEMPORARY = 'labels."containerd.io/gc.expire"';

@@ -4,7 +4,7 @@
 
 import type { Runtime } from '../../../actors/node/ports/runtime.ts';
 import type { Clock } from '../../../messaging/ports.ts';
-import { shimsOf, shimTask, signalProcess, withDescendants } from '../processes.ts';
+import { shimsOf, shimTask, signalProcess, withDescendants } from '../../../messaging/system/processes.ts';
 
 export const STRAY_SHIM_CHECK_MS = 300_000;
 

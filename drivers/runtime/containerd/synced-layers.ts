@@ -13,8 +13,8 @@ import { join } from 'node:path';
 import type { Runtime } from '../../../actors/node/ports/runtime.ts';
 import { writeDurably } from '../../../messaging/nats-server/durable-file.ts';
 import type { World } from '../../../messaging/ports.ts';
+import { runProgram } from '../../../messaging/system/programs.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
-import { runProgram } from '../programs.ts';
 import type { ContainerdPaths } from './containerd-config.ts';
 import { connectSnapshots, type Snapshot, type Snapshots } from './snapshots.ts';
 

@@ -10,13 +10,13 @@ import type { Socket } from 'node:net';
 import type { ExecRequest, Process, TerminalSize } from '../../../actors/node/ports/runtime.ts';
 import { poll } from '../../../messaging/retry.ts';
 import { keyedSerialQueue, type SerialQueue } from '../../../messaging/serial-queue.ts';
+import { processPolling } from '../../../messaging/system/processes.ts';
 import { canMark, markOf } from '../cri/command-kill.ts';
 import type { ProcessIdentity } from '../cri/container-processes.ts';
 import { DEADLINE_MS, ignoreRuntimeNotFound } from '../cri/cri-call.ts';
 import { runtimeError } from '../cri/cri-errors.ts';
 import type { Wire } from '../cri/cri-shapes.ts';
 import { commandProcess, raiseOomScore } from '../cri/exec-processes.ts';
-import { processPolling } from '../processes.ts';
 import {
   type CommandId,
   deleteCommand,

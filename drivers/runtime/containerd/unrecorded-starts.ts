@@ -10,8 +10,8 @@ import { writeDurably } from '../../../messaging/nats-server/durable-file.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { poll } from '../../../messaging/retry.ts';
 import { statOf } from '../../../messaging/system/process-state.ts';
+import { allProcesses, commandLine, processPolling } from '../../../messaging/system/processes.ts';
 import { CONTAINERD_NAMESPACE } from '../cri/cri-events.ts';
-import { allProcesses, commandLine, processPolling } from '../processes.ts';
 import type { ContainerdPaths } from './containerd-config.ts';
 
 /** PF_FORKNOEXEC. The process that crun or runc creates has this flag until it executes the container's command. */

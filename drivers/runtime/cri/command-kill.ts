@@ -10,7 +10,7 @@
 import type { Clock } from '../../../messaging/ports.ts';
 import { poll } from '../../../messaging/retry.ts';
 import { type ProcessStat, statOf } from '../../../messaging/system/process-state.ts';
-import { processPolling, signalProcess, withDescendants } from '../processes.ts';
+import { processPolling, signalProcess, withDescendants } from '../../../messaging/system/processes.ts';
 import { containerPids, type ProcessIdentity, readOrEmpty } from './container-processes.ts';
 
 /** Delay between SIGHUP, which a shell forwards to its children, and SIGKILL. */

@@ -10,8 +10,8 @@ import type { Clock } from '../../../messaging/ports.ts';
 import { poll } from '../../../messaging/retry.ts';
 import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { statOf } from '../../../messaging/system/process-state.ts';
+import { commandLine, processPolling } from '../../../messaging/system/processes.ts';
 import { orElse } from '../../../schemas/errors.ts';
-import { commandLine, processPolling } from '../processes.ts';
 import { killProcesses } from './command-kill.ts';
 import { containerPids, type ProcessIdentity, readOrEmpty } from './container-processes.ts';
 

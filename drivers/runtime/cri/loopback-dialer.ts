@@ -4,7 +4,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
 import type { Clock, Timer } from '../../../messaging/ports.ts';
-import { systemPath } from '../processes.ts';
+import { systemPath } from '../../../messaging/system/processes.ts';
 import { readOrEmpty } from './container-processes.ts';
 
 /** Each needs the memory of a Node.js process. */

@@ -5,6 +5,7 @@ import { mkdir, readdir } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import type { NodeVolume, VolumeStats, VolumeUse } from '../../../actors/node/ports/storage.ts';
 import { VolumeProblem } from '../../../actors/node/ports/volumes.ts';
+import { isMounted } from '../../../messaging/system/mounts.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type {
   Expand,
@@ -13,7 +14,6 @@ import type {
   ProvisionAnswer,
   Unprovision,
 } from '../../../schemas/protocols/volume.ts';
-import { isMounted } from '../../runtime/mounts.ts';
 import { type PublishedAt, type StagedAt, unbind, type VolumeKind } from '../real-kinds.ts';
 import { isAttachedByAgent, withControllerHint } from './attaching.ts';
 import { type CsiDriver, CsiFailedPrecondition, hasTopologyConstraints, type Wire } from './driver.ts';

@@ -2,8 +2,8 @@
 // root, so a pod that replaced a directory with a link could otherwise make it read the node's files.
 
 import { dirname, join } from 'node:path';
+import type { ProgramResult } from '../../../messaging/system/programs.ts';
 import { realpath } from '../../files/real-user-paths.ts';
-import type { ProgramResult } from '../../runtime/programs.ts';
 import { outputOf, runTool } from './tool.ts';
 
 const NOT_MOUNTED = 125;

@@ -8,10 +8,10 @@ import { VolumeProblem } from '../../../actors/node/ports/volumes.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { poll } from '../../../messaging/retry.ts';
 import type { SerialQueue } from '../../../messaging/serial-queue.ts';
+import type { ProgramResult } from '../../../messaging/system/programs.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { backendOf, PRUNE_FAILED } from '../../../schemas/volume/restic.ts';
 import type { Catalogue, StoredSnapshot } from '../../../schemas/volume/snapshot-tags.ts';
-import type { ProgramResult } from '../../runtime/programs.ts';
 import { isAboutOneSnapshot, plainCause, unreadableIn, withoutJson } from './restic-errors.ts';
 import { causeOf, outputOf, runTool, type ToolOptions } from './tool.ts';
 

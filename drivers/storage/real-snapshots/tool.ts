@@ -1,8 +1,8 @@
 // Runs the long programs of a snapshot. They end with the agent, so a new agent never works beside its predecessor's.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { VolumeProblem } from '../../../actors/node/ports/volumes.ts';
-import { systemPath } from '../../runtime/processes.ts';
-import { abandon, type ProgramResult } from '../../runtime/programs.ts';
+import { systemPath } from '../../../messaging/system/processes.ts';
+import { abandon, type ProgramResult } from '../../../messaging/system/programs.ts';
 
 const DEFAULT_TIMEOUT_MS = 24 * 3_600_000;
 /** After SIGINT, restic has this long to remove its lock. */

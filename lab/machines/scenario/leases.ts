@@ -1,10 +1,10 @@
 // The faults that are leased on a lab's machines. Leases may overlap, so each change reconciles the machines with all
 // of them, and with the faults of commands.
 
-import { processPolling, signalProcess } from '../../../drivers/runtime/processes.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { linear, poll, retry } from '../../../messaging/retry.ts';
 import { isRunning } from '../../../messaging/system/process-state.ts';
+import { processPolling, signalProcess } from '../../../messaging/system/processes.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import { throttle } from '../../scenarios/throttle.ts';
 import { changeFaults, cutCounterName, readFaults, refreshPodFaults, thawedPods } from '../faults.ts';

@@ -3,9 +3,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFileSync, readlinkSync } from 'node:fs';
 import type { Socket } from 'node:net';
-import { commandLine, systemPath } from '../../../drivers/runtime/processes.ts';
 import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { packageFile } from '../../../messaging/system/package-files.ts';
+import { commandLine, systemPath } from '../../../messaging/system/processes.ts';
 import { initPidOf, processesOf } from '../power.ts';
 import type { Address } from './destinations.ts';
 

@@ -2,8 +2,8 @@
 // That socket also has the real addresses of a connection through a Service.
 import { readlinkSync } from 'node:fs';
 import { BlockList } from 'node:net';
-import { commandLine } from '../../../drivers/runtime/processes.ts';
-import { runProgram } from '../../../drivers/runtime/programs.ts';
+import { commandLine } from '../../../messaging/system/processes.ts';
+import { runProgram } from '../../../messaging/system/programs.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type LabPlan, labPaths } from '../plan.ts';
 import { initPidOf, processesOf } from '../power.ts';

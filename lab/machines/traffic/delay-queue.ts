@@ -2,15 +2,15 @@
 // program releases each when its time is up. Unlike netem, a queue sees packets before they are masqueraded.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import type { Clock } from '../../../messaging/ports.ts';
+import { poll } from '../../../messaging/retry.ts';
+import { isRunning } from '../../../messaging/system/process-state.ts';
 import {
   killAndWait,
   processPolling,
   signalProcess,
   systemPath,
-} from '../../../drivers/runtime/processes.ts';
-import type { Clock } from '../../../messaging/ports.ts';
-import { poll } from '../../../messaging/retry.ts';
-import { isRunning } from '../../../messaging/system/process-state.ts';
+} from '../../../messaging/system/processes.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type LabPlan, namespaceOf } from '../plan.ts';
 import { perlHelpers } from '../relay.ts';

@@ -2,13 +2,13 @@
 // keeps an address until its lifetime ends, whatever the agent does.
 import { type RunningHost, startHost } from '../../../actors/host.ts';
 import { type Agent, startAgent } from '../../../actors/node/agent/agent.ts';
-import { recordIn } from '../../../actors/runtime/index.ts';
-import { type Client, clientOf } from '../../../client/index.ts';
 import {
   ADDRESS_LIFETIME_SECONDS,
   type AnnouncedAddresses,
   type ServerState,
-} from '../../../drivers/network/announced-addresses.ts';
+} from '../../../actors/node/ports/announced-addresses.ts';
+import { recordIn } from '../../../actors/runtime/index.ts';
+import { type Client, clientOf } from '../../../client/index.ts';
 import { MemoryPodRoutes } from '../../../drivers/network/memory-routes.ts';
 import type { SimProcess } from '../../../lab/sim/process.ts';
 import { createSimulatedComputer, simulatedDrivers } from '../../../library/simulated-node.ts';

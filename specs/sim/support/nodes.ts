@@ -1,10 +1,9 @@
 // The two kinds of node in a simulated cluster: the agent model, which is fast and exercises the protocol, and the real
 // agent on the simulated container runtime. Both can crash and restart with the state that their machine retains.
 
+import { DNS_LIMITS } from '../../../actors/node/ports/dns-limits.ts';
+import type { PodRoute } from '../../../actors/node/ports/routes.ts';
 import type { ContainerStatus } from '../../../actors/node/ports/runtime.ts';
-import { DNS_LIMITS } from '../../../drivers/dns/limits.ts';
-import { gatewayAddress } from '../../../drivers/network/gateway.ts';
-import type { PodRoute } from '../../../drivers/network/routes.ts';
 import type { SimCluster } from '../../../lab/sim/cluster.ts';
 import { Member } from '../../../lab/sim/member.ts';
 import { SimNode } from '../../../lab/sim/node.ts';
@@ -15,6 +14,7 @@ import { keyOf } from '../../../messaging/identity.ts';
 import type { Headers, Message, Random } from '../../../messaging/ports.ts';
 import { parseNodeVerb } from '../../../messaging/subjects.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { gatewayAddress } from '../../../schemas/pod-gateway.ts';
 import { AgentModel, type AgentObserver, ModelMachine } from './agent-model.ts';
 import type { ServiceRouting } from './service-checks.ts';
 import { IMAGE } from './shapes.ts';

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
-import { runProgram } from '../../../drivers/runtime/programs.ts';
+import { runProgram } from '../../../messaging/system/programs.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { linkContainerd2 } from '../containerd-2.ts';

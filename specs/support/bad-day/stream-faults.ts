@@ -1,6 +1,6 @@
 // A node's logs under two collectors, and a server that is late for its first probe.
 import { request } from 'node:https';
-import { runProgram } from '../../../drivers/runtime/programs.ts';
+import { runProgram } from '../../../messaging/system/programs.ts';
 import { kubectl } from '../kubectl.ts';
 import { until } from '../real-cluster.ts';
 import { expectNewPodRuns } from './bystander.ts';

@@ -1,7 +1,7 @@
 // Wraps the programs that containerd runs, so that a test can crash it at an exact step of a container's start. The
 // file `slow-unpack` delays the next layer that it decompresses.
 import { writeFile } from 'node:fs/promises';
-import { findProgram } from '../../../drivers/runtime/processes.ts';
+import { findProgram } from '../../../messaging/system/processes.ts';
 
 /** After a crash `during` a step, the step goes on while the next containerd loads its containers. */
 export type StartStep = `${'before' | 'during' | 'after'}-${'create' | 'start'}`;

@@ -1,7 +1,7 @@
 // The shell of a user of Docker Desktop. It has the Docker command and the published ports of a machine, but no root,
 // no route to a container, none of Docker's files, and neither /proc nor /sys.
 import { writeFile } from 'node:fs/promises';
-import { runProgram } from '../../../drivers/runtime/programs.ts';
+import { runProgram } from '../../../messaging/system/programs.ts';
 import { shellOf } from '../isolated-machine.ts';
 import { DOCKER_TIMEOUT_MS, type DockerMachine } from './machine.ts';
 

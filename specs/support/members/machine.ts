@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { statePaths } from '../../../daemon/state/state-directory.ts';
 import { isAlive, roleProcesses, serverProcesses } from '../../../daemon/supervision/roles.ts';
-import { runProgram } from '../../../drivers/runtime/programs.ts';
+import { runProgram } from '../../../messaging/system/programs.ts';
 import { newerServer } from '../newer-server.ts';
 import { type CommandResult, MAIN, until } from '../real-cluster.ts';
 

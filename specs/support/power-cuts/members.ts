@@ -2,7 +2,6 @@
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readlinkSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { allProcesses, signalProcess } from '../../../drivers/runtime/processes.ts';
 import { killMachines, startMachine } from '../../../lab/machines/lab.ts';
 import { stateDirectoryOf } from '../../../lab/machines/machine-state.ts';
 import { runTroupe, upArguments } from '../../../lab/machines/members.ts';
@@ -10,6 +9,7 @@ import { type LabPlan, labPaths, type MachinePlan } from '../../../lab/machines/
 import { initPidOf } from '../../../lab/machines/power.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 import { statOf } from '../../../messaging/system/process-state.ts';
+import { allProcesses, signalProcess } from '../../../messaging/system/processes.ts';
 import { orElse } from '../../../schemas/errors.ts';
 import { waitLimit } from '../load.ts';
 

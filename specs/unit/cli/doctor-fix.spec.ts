@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { installMissingPackages } from '../../../cli/doctor/fix.ts';
 import type { Io } from '../../../cli/io.ts';
 import type { ComputerProbe } from '../../../daemon/checks/check.ts';
-import { findProgram } from '../../../drivers/runtime/processes.ts';
+import { findProgram } from '../../../messaging/system/processes.ts';
 
 const APT_GET = 'env DEBIAN_FRONTEND=noninteractive apt-get -q -o DPkg::Lock::Timeout=120';
 const install = (name: string) => `${APT_GET} install -y --no-install-recommends --no-remove ${name}`;

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { VolumeProblem } from '../../../actors/node/ports/volumes.ts';
 import { parseNodeFlags } from '../../../cli/up/node-flags.ts';
 import { takeDown } from '../../../daemon/take-down.ts';
-import { unmountedPointOf } from '../../../drivers/runtime/mount-table.ts';
 import { openStorage } from '../../../drivers/storage/real.ts';
 import { checkIsOwn, dataFolder } from '../../../drivers/storage/real-locations.ts';
 import { MemoryVolumes } from '../../../drivers/volumes/memory.ts';
 import { silentTrace, systemClock } from '../../../messaging/system/index.ts';
+import { unmountedPointOf } from '../../../messaging/system/mount-table.ts';
 
 const clock = systemClock();
 let root: string;

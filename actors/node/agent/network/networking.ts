@@ -3,8 +3,6 @@
 // names: `names` provides the DNS sockets, and `requests` forwards NATS requests to pods. `acceptTimeoutMs` limits the
 // wait for a pod to accept its pending connections.
 
-import { gatewayAddress } from '../../../../drivers/network/gateway.ts';
-import type { PodRoutes } from '../../../../drivers/network/routes.ts';
 import { poll } from '../../../../messaging/retry.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import {
@@ -13,7 +11,9 @@ import {
   POD_NETWORK_UNAVAILABLE,
 } from '../../../../schemas/node.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
+import { gatewayAddress } from '../../../../schemas/pod-gateway.ts';
 import type { PendingConnections } from '../../ports/pending-connections.ts';
+import type { PodRoutes } from '../../ports/routes.ts';
 import type { AgentOptions } from '../agent-options.ts';
 import type { AgentClient } from '../api/agent-client.ts';
 import type { SandboxInfo } from '../pod/events.ts';

@@ -4,12 +4,6 @@
 // `routes.foreign` lists conflicting routes. Limits: `resyncMs` is the list interval, `routesDebounceMs` batches Node
 // changes, and `retryInitialMs` and `retryMaxMs` bound the retry back-off.
 
-import {
-  desiredPodRoutes,
-  nodesWithSameAddress,
-  type PodRoute,
-  type PodRoutes,
-} from '../../../../drivers/network/routes.ts';
 import { backgroundOf } from '../../../../messaging/background-clock.ts';
 import type { Bus, Clock, Random, Subscription, Timer, Trace } from '../../../../messaging/ports.ts';
 import { parseFact } from '../../../../messaging/subjects.ts';
@@ -17,6 +11,7 @@ import { backOff } from '../../../../schemas/back-off.ts';
 import { findCondition, isConditionTrue } from '../../../../schemas/conditions.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import { HEARTBEAT_LATE, type Node } from '../../../../schemas/node.ts';
+import { desiredPodRoutes, nodesWithSameAddress, type PodRoute, type PodRoutes } from '../../ports/routes.ts';
 import type { AgentClient } from '../api/agent-client.ts';
 import type { AgentLimits } from '../limits.ts';
 import type { RecordEvent } from '../scope.ts';

@@ -1,12 +1,12 @@
 // Keeps the routes to other nodes' pods on disk, because a reboot removes them from the kernel, and other nodes can be
 // reachable while the cluster is not.
 import * as t from 'io-ts';
-import type { PodRoute, PodRoutes } from '../../../../drivers/network/routes.ts';
 import { decode, encode } from '../../../../messaging/envelope.ts';
 import type { Trace } from '../../../../messaging/ports.ts';
 import { sameJson } from '../../../../schemas/json.ts';
 import { decodeOrThrow } from '../../../../schemas/or-throw.ts';
 import type { Files } from '../../ports/computer.ts';
+import type { PodRoute, PodRoutes } from '../../ports/routes.ts';
 
 const FILE = 'routes.json';
 const Routes = t.array(t.type({ podCIDR: t.string, via: t.string, how: t.keyof({ direct: 0, vxlan: 0 }) }));

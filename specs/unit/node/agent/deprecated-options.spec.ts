@@ -2,7 +2,7 @@
 import type { AgentOptions } from '../../../../actors/node/agent/agent-options.ts';
 import { RENAMED_LIMITS } from '../../../../actors/node/agent/deprecated-options.ts';
 import { upgradeOptions } from '../../../../actors/node/agent/upgrade-options.ts';
-import { NO_ROUTES } from '../../../../drivers/network/routes.ts';
+import { NO_ROUTES } from '../../../../actors/node/ports/routes.ts';
 import { agentFixture } from '../../../support/fake-host.ts';
 
 const upgrade = (options: Partial<AgentOptions>) => upgradeOptions(options as AgentOptions);

@@ -3,8 +3,8 @@
 import { AgentClient } from '../../../../actors/node/agent/api/agent-client.ts';
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { Peers } from '../../../../actors/node/agent/network/peers.ts';
+import type { PodRoutes } from '../../../../actors/node/ports/routes.ts';
 import { MemoryPodRoutes } from '../../../../drivers/network/memory-routes.ts';
-import type { PodRoutes } from '../../../../drivers/network/routes.ts';
 import { encode, respondError } from '../../../../messaging/envelope.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { memoryNetwork } from '../../../../messaging/memory/network.ts';

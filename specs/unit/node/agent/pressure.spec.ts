@@ -1,8 +1,8 @@
 // Node-pressure eviction on the manual clock: the node's conditions and the eviction order.
 
 import { parseEvictionThresholds } from '../../../../actors/node/agent/eviction/thresholds.ts';
+import { MemoryCgroups } from '../../../../actors/node/ports/memory-cgroups.ts';
 import { MemoryLevels } from '../../../../drivers/pressure/memory.ts';
-import { MemoryCgroups } from '../../../../drivers/runtime/cgroups/memory-cgroups.ts';
 import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 const MEBIBYTE = 2 ** 20;

@@ -1,8 +1,8 @@
 // The pure network functions of a real node: routed CIDRs, the bridge address and the masquerade table.
 
 import { routedCidrs } from '../../../../drivers/computer/real-computer.ts';
-import { gatewayOf } from '../../../../drivers/network/gateway.ts';
 import { masqueradeTable } from '../../../../drivers/network/masquerade.ts';
+import { gatewayOf } from '../../../../schemas/pod-gateway.ts';
 
 test("lists routed CIDRs, except the default route and the node's own bridge", () => {
   const routes = [

@@ -8,8 +8,8 @@ import {
   reservedProblem,
   sumReserved,
 } from '../../../../actors/node/agent/resources/reserved.ts';
+import { MemoryCgroups } from '../../../../actors/node/ports/memory-cgroups.ts';
 import { parseNodeFlags } from '../../../../cli/up/node-flags.ts';
-import { MemoryCgroups } from '../../../../drivers/runtime/cgroups/memory-cgroups.ts';
 
 const MEBIBYTE = 2 ** 20;
 const GIBIBYTE = 2 ** 30;

@@ -1,5 +1,5 @@
 // In-place resize on an agent: what the runtime and the pod's cgroup get, and what the status shows meanwhile.
-import { MemoryCgroups } from '../../../../drivers/runtime/cgroups/memory-cgroups.ts';
+import { MemoryCgroups } from '../../../../actors/node/ports/memory-cgroups.ts';
 import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 const MIB = 2 ** 20;

@@ -1,6 +1,6 @@
 // When a node reports that it cannot reach the pods of others.
 import { RouteMonitor } from '../../../../actors/node/agent/network/route-monitor.ts';
-import type { PodRoute } from '../../../../drivers/network/routes.ts';
+import type { PodRoute } from '../../../../actors/node/ports/routes.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { silentTrace } from '../../../../messaging/system/trace.ts';
 

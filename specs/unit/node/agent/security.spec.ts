@@ -1,8 +1,8 @@
 import { securityOf } from '../../../../actors/node/agent/container/security.ts';
 import type { NodeScope } from '../../../../actors/node/agent/scope.ts';
+import { MemoryCgroups } from '../../../../actors/node/ports/memory-cgroups.ts';
 import type { ContainerConfig, SandboxConfig } from '../../../../actors/node/ports/runtime.ts';
 import { MemoryFiles } from '../../../../drivers/files/memory.ts';
-import { MemoryCgroups } from '../../../../drivers/runtime/cgroups/memory-cgroups.ts';
 import { type AgentFixture, agentFixture, aPod } from '../../../support/fake-host.ts';
 
 const scope = { files: new MemoryFiles() } as unknown as NodeScope;

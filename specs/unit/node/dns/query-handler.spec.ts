@@ -10,9 +10,9 @@ import { DnsQueryHandler } from '../../../../actors/node/agent/network/dns/query
 import { namesViewOf } from '../../../../actors/node/agent/network/dns/service-names.ts';
 import { Zone } from '../../../../actors/node/agent/network/dns/zone.ts';
 import { ZoneResponses } from '../../../../actors/node/agent/network/dns/zone-responses.ts';
+import { DNS_LIMITS } from '../../../../actors/node/ports/dns-limits.ts';
 import type { DnsTransport } from '../../../../actors/node/ports/dns-sockets.ts';
 import { dockerHostAddresses } from '../../../../drivers/computer/real-resolver.ts';
-import { DNS_LIMITS } from '../../../../drivers/dns/limits.ts';
 import { MemoryDnsSockets } from '../../../../drivers/dns/memory-sockets.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { seededRandom } from '../../../../messaging/memory/seeded-random.ts';

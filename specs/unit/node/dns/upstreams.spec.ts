@@ -1,10 +1,10 @@
 // The choice among the computer's name servers when they are slow, dead, lossy or old.
 import { type DecodedPacket, decode, encode } from 'dns-packet';
 import { Forwarder } from '../../../../actors/node/agent/network/dns/forwarder.ts';
-import { DNS_LIMITS as limits } from '../../../../drivers/dns/limits.ts';
+import { type Query, readQuery } from '../../../../actors/node/agent/network/dns/message.ts';
+import { RCODE } from '../../../../actors/node/agent/network/dns/records.ts';
+import { DNS_LIMITS as limits } from '../../../../actors/node/ports/dns-limits.ts';
 import { MemoryDnsSockets } from '../../../../drivers/dns/memory-sockets.ts';
-import { type Query, readQuery } from '../../../../drivers/dns/message.ts';
-import { RCODE } from '../../../../drivers/dns/records.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { seededRandom } from '../../../../messaging/memory/seeded-random.ts';
 

@@ -1,9 +1,9 @@
 // The cluster zone according to the Kubernetes DNS specification 1.1.0: every record type, negative answers, and
 // updates when a Service changes.
 
+import type { DnsRecord } from '../../../../actors/node/agent/network/dns/records.ts';
 import { namesViewOf } from '../../../../actors/node/agent/network/dns/service-names.ts';
 import { Zone } from '../../../../actors/node/agent/network/dns/zone.ts';
-import type { DnsRecord } from '../../../../drivers/dns/records.ts';
 import { seededRandom } from '../../../../messaging/memory/seeded-random.ts';
 import { FakeServiceView, sliceOf } from '../../../support/fake-service-view.ts';
 

@@ -1,4 +1,4 @@
-import { desiredPodRoutes, nodesWithSameAddress } from '../../../../drivers/network/routes.ts';
+import { desiredPodRoutes, nodesWithSameAddress } from '../../../../actors/node/ports/routes.ts';
 import { vxlanDevice, vxlanGateway, vxlanIdentifier, vxlanMac } from '../../../../drivers/network/vxlan.ts';
 import type { Node } from '../../../../schemas/node.ts';
 

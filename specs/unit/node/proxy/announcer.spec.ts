@@ -4,7 +4,7 @@ import { LIVENESS } from '../../../../actors/node/liveness.ts';
 import {
   ADDRESS_LIFETIME_SECONDS,
   MemoryAnnouncedAddresses,
-} from '../../../../drivers/network/announced-addresses.ts';
+} from '../../../../actors/node/ports/announced-addresses.ts';
 import { agentFixture } from '../../../support/fake-host.ts';
 
 const { disconnectThresholdMs, reconnectGraceMs, heartbeatMs, rulesCheckMs, addressAttempts } = AGENT_LIMITS;

@@ -2,8 +2,8 @@
 // nodes are awaited, the timeouts, and message loss.
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { ServiceDrainer } from '../../../../actors/node/agent/network/proxy/drain.ts';
+import { NO_ROUTES } from '../../../../actors/node/ports/routes.ts';
 import { MemoryPodRoutes } from '../../../../drivers/network/memory-routes.ts';
-import { NO_ROUTES } from '../../../../drivers/network/routes.ts';
 import { MemoryPacketRules } from '../../../../drivers/proxy/memory-rules.ts';
 import type { MessageFate } from '../../../../messaging/memory/faults.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../../messaging/memory/index.ts';

@@ -2,7 +2,7 @@
 
 import { computerState, diffComputerState } from '../../../../cli/demo/computer-state.ts';
 import type { ComputerProbe } from '../../../../daemon/checks/check.ts';
-import { parseMounts, visibleMounts } from '../../../../drivers/runtime/mount-table.ts';
+import { parseMounts, visibleMounts } from '../../../../messaging/system/mount-table.ts';
 
 /** Each row is `ID PARENT POINT`. */
 function table(...rows: string[]): string {

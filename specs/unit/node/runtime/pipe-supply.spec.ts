@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { PipeSupply } from '../../../../drivers/runtime/containerd/pipe-supply.ts';
-import { runProgram } from '../../../../drivers/runtime/programs.ts';
+import { runProgram } from '../../../../messaging/system/programs.ts';
 
 let root: string;
 let run: jest.Mock;

@@ -1,5 +1,5 @@
 // How a program ends that takes too long.
-import { runProgram } from '../../../../drivers/runtime/programs.ts';
+import { runProgram } from '../../../../messaging/system/programs.ts';
 
 test('a program that timed out has exited, and its output is kept', async () => {
   const result = await runProgram('sh', ['-c', 'echo $$; exec sleep 60'], undefined, 1_000);

@@ -1,8 +1,8 @@
 // An LRU cache of responses from upstream DNS servers. An entry expires with its TTL.
 
-import { cacheLifetimeOf, reduceTtls } from '../../../../../drivers/dns/wire-format.ts';
 import { copyBytes } from '../../../../../messaging/bytes.ts';
 import type { Clock } from '../../../../../messaging/ports.ts';
+import { cacheLifetimeOf, reduceTtls } from './wire-format.ts';
 
 export interface CacheLimits {
   readonly entries: number;

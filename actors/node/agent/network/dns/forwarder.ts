@@ -1,10 +1,11 @@
 // Forwards queries for names outside the cluster to the computer's name servers, and caches the responses. Identical
 // concurrent queries share one upstream request, which also breaks forwarding loops.
-import type { Query } from '../../../../../drivers/dns/message.ts';
-import { FLAG, isTruncated, questionKey } from '../../../../../drivers/dns/wire-format.ts';
+
 import type { DnsTransport } from '../../../ports/dns-sockets.ts';
 import { AnswerCache } from './cache.ts';
+import type { Query } from './message.ts';
 import { type UpstreamOptions, Upstreams } from './upstreams.ts';
+import { FLAG, isTruncated, questionKey } from './wire-format.ts';
 
 export interface ForwarderOptions extends UpstreamOptions {
   /** Returns the computer's current name servers. */

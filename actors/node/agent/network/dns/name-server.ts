@@ -1,9 +1,9 @@
 // A DNS server on the agent's own thread, for a node that is given sockets, such as a simulated one. If it cannot
 // listen, it records an Event and retries.
 
-import { DNS_LIMITS, type DnsLimits } from '../../../../../drivers/dns/limits.ts';
 import type { Random } from '../../../../../messaging/ports.ts';
 import { exponential, poll } from '../../../../../messaging/retry.ts';
+import { DNS_LIMITS, type DnsLimits } from '../../../ports/dns-limits.ts';
 import type { DnsListener, DnsSockets } from '../../../ports/dns-sockets.ts';
 import { type ClusterDns, type DnsScope, failureReporter } from './cluster-dns.ts';
 import { Forwarder } from './forwarder.ts';

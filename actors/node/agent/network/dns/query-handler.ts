@@ -1,6 +1,9 @@
 // Answers a DNS query from the cluster zone in memory, or forwards it to the upstream servers. Takes and returns raw
 // bytes, tolerates malformed input and uses no sockets.
 
+import type { Trace } from '../../../../../messaging/ports.ts';
+import type { DnsTransport } from '../../../ports/dns-sockets.ts';
+import type { Forwarder } from './forwarder.ts';
 import {
   cnameTargetRecords,
   finalizeResponse,
@@ -8,12 +11,9 @@ import {
   readQuery,
   withQueryName,
   writeAnswer,
-} from '../../../../../drivers/dns/message.ts';
-import { type Answer, type DnsRecord, type Question, RCODE } from '../../../../../drivers/dns/records.ts';
-import { isTruncated } from '../../../../../drivers/dns/wire-format.ts';
-import type { Trace } from '../../../../../messaging/ports.ts';
-import type { DnsTransport } from '../../../ports/dns-sockets.ts';
-import type { Forwarder } from './forwarder.ts';
+} from './message.ts';
+import { type Answer, type DnsRecord, type Question, RCODE } from './records.ts';
+import { isTruncated } from './wire-format.ts';
 import type { Zone, ZoneAnswer } from './zone.ts';
 import type { ZoneResponses } from './zone-responses.ts';
 

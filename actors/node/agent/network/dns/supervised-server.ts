@@ -2,8 +2,8 @@
 // begins with all records. One update is in flight at a time and changes wait as a set of keys, so a slow process
 // builds up no queue. An empty update is the health check.
 
-import { DNS_LIMITS } from '../../../../../drivers/dns/limits.ts';
 import { exponential, keepRunning } from '../../../../../messaging/retry.ts';
+import { DNS_LIMITS } from '../../../ports/dns-limits.ts';
 import { type ClusterDns, type DnsScope, failureReporter } from './cluster-dns.ts';
 import { namesViewOf } from './service-names.ts';
 import { type ZoneUpdate, zoneUpdateOf } from './zone-updates.ts';

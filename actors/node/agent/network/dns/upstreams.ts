@@ -3,18 +3,12 @@
 // response counts only once the slow server has failed or is down. A server is down if it answers nothing while it is
 // probed, and it is then asked last until it answers again.
 
-import type { DnsLimits } from '../../../../../drivers/dns/limits.ts';
-import { encodeUpstreamQuery, type Query } from '../../../../../drivers/dns/message.ts';
-import { RCODE } from '../../../../../drivers/dns/records.ts';
-import {
-  dataViewOf,
-  FLAG,
-  HEADER_BYTES,
-  questionEnd,
-  questionKey,
-} from '../../../../../drivers/dns/wire-format.ts';
 import type { Clock, Random } from '../../../../../messaging/ports.ts';
+import type { DnsLimits } from '../../../ports/dns-limits.ts';
 import type { DnsSockets, DnsTransport } from '../../../ports/dns-sockets.ts';
+import { encodeUpstreamQuery, type Query } from './message.ts';
+import { RCODE } from './records.ts';
+import { dataViewOf, FLAG, HEADER_BYTES, questionEnd, questionKey } from './wire-format.ts';
 
 export interface UpstreamOptions {
   readonly clock: Clock;

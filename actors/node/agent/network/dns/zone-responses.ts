@@ -1,8 +1,8 @@
 // Keeps encoded responses from the cluster zone until the zone changes, because decoding and encoding take most of the
 // time of a query. Two UDP queries that differ only in their ID get the same response, apart from that ID.
-import { DNS_LIMITS } from '../../../../../drivers/dns/limits.ts';
-import { PLAIN_UDP_BYTES } from '../../../../../drivers/dns/message.ts';
-import { latin1Of } from '../../../../../drivers/dns/wire-format.ts';
+import { DNS_LIMITS } from '../../../ports/dns-limits.ts';
+import { PLAIN_UDP_BYTES } from './message.ts';
+import { latin1Of } from './wire-format.ts';
 import type { Zone } from './zone.ts';
 
 const ID_BYTES = 2;

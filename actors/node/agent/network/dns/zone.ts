@@ -2,6 +2,7 @@
 // reverse queries for its addresses. It watches the node's view of Services and recomputes only the Service that
 // changed. Does no I/O.
 
+import type { Random } from '../../../../../messaging/ports.ts';
 import {
   type Answer,
   type DnsRecord,
@@ -10,8 +11,7 @@ import {
   type SoaData,
   type SrvData,
   TTL_SECONDS,
-} from '../../../../../drivers/dns/records.ts';
-import type { Random } from '../../../../../messaging/ports.ts';
+} from './records.ts';
 import type { NamesView, ServiceNames, SrvPort } from './service-names.ts';
 
 const SPECIFICATION = '1.1.0';

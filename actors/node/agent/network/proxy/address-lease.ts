@@ -9,14 +9,11 @@
 // claims it in a heartbeat, and then reads the assignment from the store. Its watch may be out of date.
 // An answer delays it only for as long as a former holder could keep the address.
 
-import {
-  ADDRESS_LIFETIME_SECONDS,
-  type AddressLeases,
-} from '../../../../../drivers/network/announced-addresses.ts';
 import type { Bus, Timer } from '../../../../../messaging/ports.ts';
 import { hasCode } from '../../../../../schemas/errors.ts';
 import { ADDRESS_LEASE_MS } from '../../../../../schemas/protocols/node-heartbeat.ts';
 import type { Service } from '../../../../../schemas/service/kind.ts';
+import { ADDRESS_LIFETIME_SECONDS, type AddressLeases } from '../../../ports/announced-addresses.ts';
 import type { AgentClient } from '../../api/agent-client.ts';
 import type { NodeScope } from '../../scope.ts';
 import { isAddress } from './compile.ts';

@@ -7,9 +7,9 @@
 // after a reconnection, when it knows the current assignments. `rulesDebounceMs` batches changes, and `rulesCheckMs` is
 // the resync interval.
 
-import type { AnnouncedAddresses } from '../../../../../drivers/network/announced-addresses.ts';
 import type { Bus, Timer } from '../../../../../messaging/ports.ts';
 import type { NodeHeartbeat } from '../../../../../schemas/protocols/node-heartbeat.ts';
+import type { AnnouncedAddresses } from '../../../ports/announced-addresses.ts';
 import type { AgentClient } from '../../api/agent-client.ts';
 import { Delivery } from '../../api/delivery.ts';
 import type { NodeScope } from '../../scope.ts';

@@ -2,7 +2,7 @@
 // the only file that uses dns-packet.
 
 import { decode, encode, type Packet, type Answer as PacketRecord } from 'dns-packet';
-import type { DnsTransport } from '../../actors/node/ports/dns-sockets.ts';
+import type { DnsTransport } from '../../../ports/dns-sockets.ts';
 import { type Answer, type DnsRecord, type Question, RCODE, TTL_SECONDS } from './records.ts';
 import {
   dataViewOf,

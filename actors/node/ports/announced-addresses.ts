@@ -1,6 +1,6 @@
 // The port through which a computer announces load balancer IPs in addition to its own addresses, and its in-memory
 // adapter. The real adapter is real-announced-addresses.ts.
-import { TroupeError } from '../../schemas/errors.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 
 /**
  * The lifetime of an address without a lease. A dead agent cannot remove its addresses, so they must expire before

@@ -3,10 +3,10 @@
 import { readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
 import { access, constants } from 'node:fs/promises';
 import path from 'node:path';
-import type { Clock } from '../../messaging/ports.ts';
-import { type PollPolicy, poll } from '../../messaging/retry.ts';
-import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
-import { isRunning, statOf } from '../../messaging/system/process-state.ts';
+import type { Clock } from '../ports.ts';
+import { type PollPolicy, poll } from '../retry.ts';
+import { isOtherDirectoryFor } from './process-paths.ts';
+import { isRunning, statOf } from './process-state.ts';
 
 /** The flag of a listening socket in /proc/net/unix. */
 const LISTENING_FLAG = '00010000';

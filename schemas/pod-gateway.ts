@@ -1,5 +1,5 @@
 // The node's address in its pod CIDR: the first one, which the host-local plugin assigns to the bridge. Pure.
-import { TroupeError } from '../../schemas/errors.ts';
+import { TroupeError } from './errors.ts';
 
 /** `10.244.1.0/24` → `10.244.1.1/24`. Errors: `SETUP`. */
 export function gatewayOf(podCIDR: string): string {

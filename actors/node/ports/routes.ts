@@ -2,9 +2,9 @@
 // subnet is used as the gateway directly, unless WireGuard would drop that. Others are reached over VXLAN. Node
 // objects are untrusted input, so only valid addresses and pod CIDRs that do not overlap are used.
 
-import { POD_NETWORK } from '../../schemas/addresses.ts';
-import { contains, networkOf, overlaps } from '../../schemas/ipv4-range.ts';
-import type { Node } from '../../schemas/node.ts';
+import { POD_NETWORK } from '../../../schemas/addresses.ts';
+import { contains, networkOf, overlaps } from '../../../schemas/ipv4-range.ts';
+import type { Node } from '../../../schemas/node.ts';
 
 /** The route to the pods of one other computer. `how` is its mode. */
 export interface PodRoute {

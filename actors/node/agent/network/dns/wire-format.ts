@@ -1,7 +1,7 @@
 // Operations on the DNS wire format that work for any record type: finding record boundaries, reading and reducing
 // TTLs, and truncating. The functions are pure and throw on a malformed message. In `FLAG`, `desired` and `available`
 // are the recursion flags RD and RA.
-import { copyBytes } from '../../messaging/bytes.ts';
+import { copyBytes } from '../../../../../messaging/bytes.ts';
 
 export const HEADER_BYTES = 12;
 export const FLAG = {

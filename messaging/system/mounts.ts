@@ -1,7 +1,7 @@
 // Lists, creates and removes mounts on this computer. Runs mount(8) and umount(8) without a shell, and takes the state
 // only from the kernel's mount table. Functions that take a path ignore hidden mounts, which no path leads to.
 import { readFile } from 'node:fs/promises';
-import { realpath, whenRefused } from '../files/real-user-paths.ts';
+import { realpath, whenRefused } from '../../drivers/files/real-user-paths.ts';
 import { isWithin, type MountEntry, parseMounts, visibleMounts } from './mount-table.ts';
 import { runProgram } from './programs.ts';
 

@@ -1,7 +1,8 @@
 // In-memory Cgroups adapter: stores limits without enforcing them. The caller sets the process counts. `bound` sets the
 // limits of a cgroup, and `boundsOf` reads them.
-import type { CgroupLimits, Cgroups } from '../../../actors/node/ports/computer.ts';
+
 import { normalizeCgroupPath } from './cgroup-path.ts';
+import type { CgroupLimits, Cgroups } from './computer.ts';
 
 export class MemoryCgroups implements Cgroups {
   private readonly groups = new Map<string, CgroupLimits>();
