@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { realNodePaths } from '../drivers/computer/real-paths.ts';
 import { containerdPaths } from '../drivers/runtime/containerd/containerd-config.ts';
-import { shimsOf } from '../messaging/system/processes.ts';
+import { shimsOf } from '../drivers/runtime/containerd/containerd-processes.ts';
 import { loadContext, saveContext } from './context.ts';
 import {
   type ClusterPlan,

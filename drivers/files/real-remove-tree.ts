@@ -2,13 +2,20 @@
 // work. Starting a process costs more than deleting the few files of most pods, so those are deleted here.
 import { lstat, opendir, rmdir, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { checkUnmounted } from '../../messaging/system/mounts.ts';
+import { mountsBelow } from '../../messaging/system/mounts.ts';
 import { runOnPath, shareOf } from './real-shares.ts';
+import { realpath, whenRefused } from './real-user-paths.ts';
 
 const MAX_OWN_ENTRIES = 128;
 /** Freeing the blocks of a larger file can hold a thread for long. */
 const MAX_OWN_FILE_BYTES = 16 * 2 ** 20;
 const TIMEOUT_MS = 24 * 3_600_000;
+
+/** Throws if anything is mounted at or below the path, because deleting it would delete the mounted data. */
+export async function checkUnmounted(path: string): Promise<void> {
+  const [point] = await mountsBelow(await realpath(path).catch(whenRefused(path)));
+  if (point !== undefined) throw new Error(`cannot delete ${path}: ${point} is still mounted`);
+}
 
 /** Deletes a file or a tree that contains no mount, and throws if it contains one. Errors: HungShare. */
 export async function removeUnmounted(path: string): Promise<void> {

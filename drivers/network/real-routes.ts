@@ -3,21 +3,14 @@
 // kernel's state and writes only the differences, in one batch. `reconcile` applies the routes, a segment is a local
 // subnet, and a route's `how` is its mode, direct or VXLAN.
 import { createHash } from 'node:crypto';
-import { type PodRoute, type PodRoutes, sameRoute } from '../../actors/node/ports/routes.ts';
+import { type PodRoute, type PodRoutes, sameRoute, VXLAN_PORT } from '../../actors/node/ports/routes.ts';
 import { type ProgramResult, runProgram } from '../../messaging/system/programs.ts';
 import { POD_NETWORK } from '../../schemas/addresses.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { networkOf } from '../../schemas/ipv4-range.ts';
 import { foreignRoutes, type KernelRoute } from './foreign-routes.ts';
 import { removeTable } from './nftables/remove-table.ts';
-import {
-  VXLAN_OVERHEAD_BYTES,
-  VXLAN_PORT,
-  vxlanDevice,
-  vxlanGateway,
-  vxlanIdentifier,
-  vxlanMac,
-} from './vxlan.ts';
+import { VXLAN_OVERHEAD_BYTES, vxlanDevice, vxlanGateway, vxlanIdentifier, vxlanMac } from './vxlan.ts';
 import { vxlanFilterScript } from './vxlan-filter.ts';
 
 /** `ip route show proto 84` lists the routes of all Troupe nodes on a computer. */

@@ -2,9 +2,9 @@
 // listens for it on all addresses. Pure.
 
 import type { PodRoute } from '../../actors/node/ports/routes.ts';
+import { VXLAN_PORT } from '../../actors/node/ports/routes.ts';
 import { contains } from '../../schemas/ipv4-range.ts';
 import { deleteTableScript } from './nftables/remove-table.ts';
-import { VXLAN_PORT } from './vxlan.ts';
 
 /** The VNI, as its offset from the UDP header and its length, in bits. */
 const VNI = '@th,96,24';

@@ -3,8 +3,6 @@
 // cluster name. Pure.
 import { createHash } from 'node:crypto';
 
-/** The IANA port for VXLAN. This UDP port must be open between computers on different subnets. */
-export const VXLAN_PORT = 4789;
 /** The VXLAN overhead per packet over IPv4. */
 export const VXLAN_OVERHEAD_BYTES = 50;
 

@@ -26,7 +26,7 @@ import {
 } from '../../actors/node/ports/storage-rules.ts';
 import { VolumeProblem, type Volumes } from '../../actors/node/ports/volumes.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
-import { checkUnmounted, isMounted } from '../../messaging/system/mounts.ts';
+import { isMounted } from '../../messaging/system/mounts.ts';
 import type {
   CheckRepository,
   RemoveSnapshot,
@@ -40,7 +40,7 @@ import type {
   ProvisionAnswer,
   Unprovision,
 } from '../../schemas/protocols/volume.ts';
-import { removeUnmounted } from '../files/real-remove-tree.ts';
+import { checkUnmounted, removeUnmounted } from '../files/real-remove-tree.ts';
 import * as userPaths from '../files/real-user-paths.ts';
 import { COPIES } from '../volumes/real.ts';
 import { isAttachedByAttacher } from './csi/attaching.ts';

@@ -1,7 +1,6 @@
 // Lists, creates and removes mounts on this computer. Runs mount(8) and umount(8) without a shell, and takes the state
 // only from the kernel's mount table. Functions that take a path ignore hidden mounts, which no path leads to.
 import { readFile } from 'node:fs/promises';
-import { realpath, whenRefused } from '../../drivers/files/real-user-paths.ts';
 import { isWithin, type MountEntry, parseMounts, visibleMounts } from './mount-table.ts';
 import { runProgram } from './programs.ts';
 
@@ -72,10 +71,4 @@ export async function unmountAll(directory: string): Promise<void> {
     );
     if (left) throw new Error(`${left.point} cannot be unmounted`);
   }
-}
-
-/** Throws if anything is mounted at or below the path, because deleting it would delete the mounted data. */
-export async function checkUnmounted(path: string): Promise<void> {
-  const [point] = await mountsBelow(await realpath(path).catch(whenRefused(path)));
-  if (point !== undefined) throw new Error(`cannot delete ${path}: ${point} is still mounted`);
 }

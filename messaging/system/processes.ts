@@ -1,11 +1,9 @@
-// Reads the process table to find a private containerd and its shims after an agent restart. Because PIDs are reused, a
-// process matches only if its command line names this node's files.
+// Finds programs on the PATH, reads the process table, and signals processes.
 import { readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
 import { access, constants } from 'node:fs/promises';
 import path from 'node:path';
 import type { Clock } from '../ports.ts';
 import { type PollPolicy, poll } from '../retry.ts';
-import { isOtherDirectoryFor } from './process-paths.ts';
 import { isRunning, statOf } from './process-state.ts';
 
 /** The flag of a listening socket in /proc/net/unix. */
@@ -42,7 +40,7 @@ export function commandLine(pid: number): string[] {
 }
 
 /** Throws without a free file descriptor, so that a running process is not taken for one that has exited. */
-function readCommandLine(pid: number): string[] {
+export function readCommandLine(pid: number): string[] {
   try {
     return readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').slice(0, -1);
   } catch (error) {
@@ -50,37 +48,6 @@ function readCommandLine(pid: number): string[] {
     if (code === 'EMFILE' || code === 'ENFILE') throw error;
     return [];
   }
-}
-
-/** True while `pid` is the containerd that was started with this configuration. Errors: EMFILE, ENFILE. */
-export function isContainerd(pid: number, configPath: string): boolean {
-  const [program, ...rest] = readCommandLine(pid);
-  return (
-    program !== undefined &&
-    path.basename(program) === 'containerd' &&
-    rest.includes(configPath) &&
-    !isOtherDirectoryFor(pid, path.dirname(configPath))
-  );
-}
-
-/** Returns the PID of the containerd that was started with this configuration. */
-export function findContainerd(configPath: string): number | undefined {
-  return allProcesses().find((pid) => isContainerd(pid, configPath));
-}
-
-/** The shims that belong to the containerd listening on `socket`. */
-export function shimsOf(socket: string): number[] {
-  return allProcesses().filter((pid) => {
-    const [program, ...rest] = readCommandLine(pid);
-    if (program === undefined || !path.basename(program).startsWith('containerd-shim')) return false;
-    return rest[rest.indexOf('-address') + 1] === socket && !isOtherDirectoryFor(pid, path.dirname(socket));
-  });
-}
-
-/** Returns the task ID of a shim, which is the ID of its sandbox. */
-export function shimTask(pid: number): string | undefined {
-  const args = readCommandLine(pid);
-  return args.includes('-id') ? args[args.indexOf('-id') + 1] : undefined;
 }
 
 /** Returns the given processes and their descendants. A shim is the subreaper of its containers' orphans. */

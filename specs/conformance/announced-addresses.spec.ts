@@ -3,11 +3,9 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import {
-  ADDRESS_LIFETIME_SECONDS,
-  MemoryAnnouncedAddresses,
-} from '../../actors/node/ports/announced-addresses.ts';
+import { ADDRESS_LIFETIME_SECONDS } from '../../actors/node/ports/announced-addresses.ts';
 import { ipvsDeviceName } from '../../drivers/network/ipvs/device.ts';
+import { MemoryAnnouncedAddresses } from '../../drivers/network/memory-announced-addresses.ts';
 import { RealAnnouncedAddresses } from '../../drivers/network/real-announced-addresses.ts';
 import { routeMetric } from '../../drivers/network/real-routes.ts';
 import { probeServer } from '../../drivers/network/server-probe.ts';

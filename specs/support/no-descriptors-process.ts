@@ -5,10 +5,10 @@ import { ShareProcess } from '../../drivers/files/real-share-process.ts';
 import { isPresent } from '../../drivers/files/real-user-paths.ts';
 import { isOnThisNode } from '../../drivers/network/api-relay.ts';
 import { containerdImport } from '../../drivers/runtime/containerd/containerd-import.ts';
+import { isContainerd, shimTask } from '../../drivers/runtime/containerd/containerd-processes.ts';
 import { reapStrayShims } from '../../drivers/runtime/containerd/stray-shims.ts';
 import { runTool } from '../../drivers/storage/real-snapshots/tool.ts';
 import { systemClock } from '../../messaging/system/index.ts';
-import { isContainerd, shimTask } from '../../messaging/system/processes.ts';
 import { runProgram } from '../../messaging/system/programs.ts';
 
 const stopping = new AbortController();

@@ -7,6 +7,7 @@ import type { SandboxConfig } from '../../actors/node/ports/runtime.ts';
 import { removeCgroup } from '../../drivers/runtime/cgroups/cgroups.ts';
 import { startContainerd } from '../../drivers/runtime/containerd/containerd.ts';
 import { containerdPaths } from '../../drivers/runtime/containerd/containerd-config.ts';
+import { findContainerd, shimsOf } from '../../drivers/runtime/containerd/containerd-processes.ts';
 import { hungContainerd } from '../../drivers/runtime/containerd/containerd-removal.ts';
 import { withLostSandboxRecovery } from '../../drivers/runtime/containerd/lost-sandboxes.ts';
 import { watchMissedExits } from '../../drivers/runtime/containerd/missed-exits.ts';
@@ -15,7 +16,7 @@ import { withSyncedLayers } from '../../drivers/runtime/containerd/synced-layers
 import { silentTrace } from '../../index.ts';
 import { poll } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
-import { commandLine, findContainerd, processPolling, shimsOf } from '../../messaging/system/processes.ts';
+import { commandLine, processPolling } from '../../messaging/system/processes.ts';
 import { runProgram } from '../../messaging/system/programs.ts';
 import { type RealRuntime, startRealRuntime } from '../support/real-runtime.ts';
 

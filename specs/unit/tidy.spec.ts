@@ -26,15 +26,15 @@ const LAYERS = [
   'actors/volume',
   'actors/pod',
   'actors/node/ports',
-  'drivers',
   'actors/node/agent',
-  'drivers/computer',
   'actors/node',
   'actors/service',
   'actors/workload',
   'actors/cluster',
   'actors/user-kinds',
   'actors',
+  'drivers',
+  'drivers/computer',
   'gateway',
   'daemon|migrations',
   'dashboard/model',
@@ -166,6 +166,7 @@ const MESSAGE_READERS = [
   'messaging/nats/',
   'daemon/members/replica-guard.ts',
   // Container runtimes and system tools
+  'actors/node/ports/runtime.ts',
   'drivers/',
   'cli/docker/start.ts',
   'client/command-output.ts',
@@ -350,6 +351,13 @@ test.each(['actors', 'drivers', 'cli'])(
     expect(checks.importCycles(sourcesIn(folder))).toEqual([]);
   },
 );
+
+test('the drivers know the actors only by the ports, apart from drivers/computer, which starts the agent', () => {
+  const drivers = sourcesIn('drivers').filter(({ path }) => !path.startsWith('drivers/computer/'));
+  const targets = new Set(drivers.flatMap(({ imports }) => imports.map(({ target }) => target)));
+  expect(targets).toContain('actors/node/ports/runtime.ts');
+  expect([...targets].filter((target) => /^actors\/(?!node\/ports\/)/.test(target))).toEqual([]);
+});
 
 test.each(KERNEL)('%s has a map and one interface, and its subfolders form no cycle', (folder) => {
   expect(read(`${folder}/README.md`).split('\n').length).toBeLessThanOrEqual(60);

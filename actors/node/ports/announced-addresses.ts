@@ -1,6 +1,4 @@
-// The port through which a computer announces load balancer IPs in addition to its own addresses, and its in-memory
-// adapter. The real adapter is real-announced-addresses.ts.
-import { TroupeError } from '../../../schemas/errors.ts';
+// The port through which a computer announces load balancer IPs in addition to its own addresses.
 
 /**
  * The lifetime of an address without a lease. A dead agent cannot remove its addresses, so they must expire before
@@ -36,21 +34,4 @@ export interface AddressLeases {
   answered(addresses: readonly string[]): Promise<string[]>;
   /** Opens a TCP connection to each of the cluster's NATS servers. Resolves within a second. */
   probeServers(): Promise<ServerState[]>;
-}
-
-export class MemoryAnnouncedAddresses implements AnnouncedAddresses {
-  announced: readonly string[] = [];
-  /** If set, adding a new address fails with this message. */
-  failure: string | undefined;
-
-  async reconcile(addresses: readonly string[]): Promise<void> {
-    const isRefused = (ip: string) => this.failure !== undefined && !this.announced.includes(ip);
-    const refused = addresses.filter(isRefused);
-    this.announced = addresses.filter((ip) => !isRefused(ip));
-    if (refused.length > 0) await this.check();
-  }
-
-  async check(): Promise<void> {
-    if (this.failure !== undefined) throw new TroupeError('SETUP', this.failure);
-  }
 }

@@ -209,3 +209,8 @@ export interface Runtime {
   events(signal: AbortSignal): AsyncIterable<RuntimeEvent>;
   close(): void;
 }
+
+/** Whether the message of a StartError proves that the command never ran. containerd creates a task, then starts it. */
+export function failedBeforeRunning(message: string): boolean {
+  return message.startsWith('failed to create containerd task');
+}

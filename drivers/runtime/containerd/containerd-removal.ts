@@ -8,18 +8,14 @@ import type { Clock } from '../../../messaging/ports.ts';
 import { poll } from '../../../messaging/retry.ts';
 import { parseMounts } from '../../../messaging/system/mount-table.ts';
 import { unmountAll } from '../../../messaging/system/mounts.ts';
-import {
-  killAndWait,
-  processPolling,
-  shimsOf,
-  withDescendants,
-} from '../../../messaging/system/processes.ts';
+import { killAndWait, processPolling, withDescendants } from '../../../messaging/system/processes.ts';
 import { removeLocalTree } from '../../files/real-remove-tree.ts';
 import { cgroupFolders, removeCgroup } from '../cgroups/cgroups.ts';
 import { connectCri } from '../cri/cri.ts';
 import { DEADLINE_MS } from '../cri/cri-call.ts';
 import { launchContainerd, runningContainerd, terminateContainerd } from './containerd.ts';
 import { type ContainerdPaths, containerdPaths } from './containerd-config.ts';
+import { shimsOf } from './containerd-processes.ts';
 import { describeMissedExits, missedExits } from './missed-exits.ts';
 
 /** Pods removed concurrently. More parallelism only adds contention. */

@@ -14,11 +14,8 @@ import { poll } from '../../../messaging/retry.ts';
 import { sharedMounts } from '../../../messaging/system/mounts.ts';
 import { isExiting, statOf } from '../../../messaging/system/process-state.ts';
 import {
-  findContainerd,
   findProgram,
-  isContainerd,
   processPolling,
-  shimsOf,
   signalProcess,
   systemPath,
 } from '../../../messaging/system/processes.ts';
@@ -36,6 +33,7 @@ import {
   type RuntimeDefaults,
   type UserSettings,
 } from './containerd-config.ts';
+import { findContainerd, isContainerd, shimsOf } from './containerd-processes.ts';
 import { describeDamage, LAUNCH_LINE } from './damaged-database.ts';
 import { selectOciRuntimes } from './oci-runtimes.ts';
 import { NO_REGISTRIES } from './registries-file.ts';

@@ -6,7 +6,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import type { Runtime } from '../../../actors/node/ports/runtime.ts';
 import type { Clock } from '../../../messaging/ports.ts';
-import { shimsOf, shimTask, signalProcess, withDescendants } from '../../../messaging/system/processes.ts';
+import { signalProcess, withDescendants } from '../../../messaging/system/processes.ts';
+import { shimsOf, shimTask } from './containerd-processes.ts';
 
 /** The errors of crun and runc for an unknown task. */
 const UNKNOWN_TASK = /error opening file `[^`]*\/status`: No such file or directory|container does not exist/;

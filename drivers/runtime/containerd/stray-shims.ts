@@ -4,7 +4,8 @@
 
 import type { Runtime } from '../../../actors/node/ports/runtime.ts';
 import type { Clock } from '../../../messaging/ports.ts';
-import { shimsOf, shimTask, signalProcess, withDescendants } from '../../../messaging/system/processes.ts';
+import { signalProcess, withDescendants } from '../../../messaging/system/processes.ts';
+import { shimsOf, shimTask } from './containerd-processes.ts';
 
 export const STRAY_SHIM_CHECK_MS = 300_000;
 

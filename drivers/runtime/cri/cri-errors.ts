@@ -68,11 +68,6 @@ function kindOf(call: string, code: number, text: string): RuntimeErrorKind {
   return 'other';
 }
 
-/** Whether the message of a StartError proves that the command never ran. containerd creates a task, then starts it. */
-export function failedBeforeRunning(message: string): boolean {
-  return message.startsWith('failed to create containerd task');
-}
-
 function isAboutImage(call: string, text: string): boolean {
   return IMAGE_CALLS.has(call) || (call === 'CreateContainer' && /image/i.test(text));
 }

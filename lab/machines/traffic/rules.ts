@@ -8,7 +8,7 @@
 //
 // Probes are known by their source, the gateway address of a node's bridge. The agent's go directly to a pod of that
 // node. Those with which the lab measures availability go through a Service, or come from another node.
-import { VXLAN_PORT } from '../../../drivers/network/vxlan.ts';
+import { VXLAN_PORT } from '../../../actors/node/ports/routes.ts';
 
 export const TRAFFIC_TABLE = 'ip troupe-lab';
 /** The upper half of a packet's mark is its delay in milliseconds. */

@@ -1,6 +1,6 @@
 // Runs one seed to completion and returns its outcome: the trace digest, or the violated invariant with its time and
 // the command that replays it.
-import { desiredPodRoutes } from '../../../actors/node/ports/routes.ts';
+import { desiredPodRoutes } from '../../../actors/node/agent/network/desired-routes.ts';
 import type { Node } from '../../../schemas/node.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';

@@ -2,13 +2,12 @@
 // identify a run, and an existing run counts as created.
 
 import type { AnyEventObject } from 'xstate';
-import { failedBeforeRunning } from '../../../../drivers/runtime/cri/cri-errors.ts';
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Effect } from '../../../machines/index.ts';
 import type { ActionOf } from '../../../resources/index.ts';
-import { type ContainerStatus, runtimeErrorKind } from '../../ports/runtime.ts';
+import { type ContainerStatus, failedBeforeRunning, runtimeErrorKind } from '../../ports/runtime.ts';
 import { awaitImage, ensureImage, inspectImage } from '../images/ensure.ts';
 import { ephemeralOf } from '../pod/containers.ts';
 import type { NodeScope } from '../scope.ts';

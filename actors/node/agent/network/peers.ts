@@ -1,6 +1,6 @@
 // Maintains the routes to the pods of all other nodes. It fetches a Node when a fact about it arrives. Because facts
 // can be lost, it also lists all Nodes about every 30 seconds and after each reconnect. Routes stay unchanged while the
-// cluster is unreachable. It reads only Nodes, including its own for the zone, and routes.ts computes the routes.
+// cluster is unreachable. It reads only Nodes, including its own for the zone. desired-routes.ts computes the routes.
 // `routes.foreign` lists conflicting routes. Limits: `resyncMs` is the list interval, `routesDebounceMs` batches Node
 // changes, and `retryInitialMs` and `retryMaxMs` bound the retry back-off.
 
@@ -11,11 +11,12 @@ import { backOff } from '../../../../schemas/back-off.ts';
 import { findCondition, isConditionTrue } from '../../../../schemas/conditions.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import { HEARTBEAT_LATE, type Node } from '../../../../schemas/node.ts';
-import { desiredPodRoutes, nodesWithSameAddress, type PodRoute, type PodRoutes } from '../../ports/routes.ts';
+import type { PodRoute, PodRoutes } from '../../ports/routes.ts';
 import type { AgentClient } from '../api/agent-client.ts';
 import type { AgentLimits } from '../limits.ts';
 import type { RecordEvent } from '../scope.ts';
 import { nodeReference } from '../scope.ts';
+import { desiredPodRoutes, nodesWithSameAddress } from './desired-routes.ts';
 import type { SavedRoutes } from './saved-routes.ts';
 
 export interface PeersOptions {

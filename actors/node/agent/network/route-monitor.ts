@@ -1,9 +1,9 @@
 // Probes the routes to other nodes' pods, and reports those that carry no traffic. Heartbeats cannot show this,
 // because they use the nodes' own addresses. A round has a fixed maximum size, so in a large cluster nodes take turns.
 
-import { VXLAN_PORT } from '../../../../drivers/network/vxlan.ts';
 import { backgroundOf } from '../../../../messaging/background-clock.ts';
 import type { PodRoute } from '../../ports/routes.ts';
+import { VXLAN_PORT } from '../../ports/routes.ts';
 import { type NodeScope, nodeReference } from '../scope.ts';
 
 const INTERVAL_MS = 10_000;

@@ -1,4 +1,7 @@
-import { desiredPodRoutes, nodesWithSameAddress } from '../../../../actors/node/ports/routes.ts';
+import {
+  desiredPodRoutes,
+  nodesWithSameAddress,
+} from '../../../../actors/node/agent/network/desired-routes.ts';
 import { vxlanDevice, vxlanGateway, vxlanIdentifier, vxlanMac } from '../../../../drivers/network/vxlan.ts';
 import type { Node } from '../../../../schemas/node.ts';
 

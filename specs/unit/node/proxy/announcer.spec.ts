@@ -1,10 +1,8 @@
 // A node announces the load balancer IPs that are assigned to it, for as long as it is connected to the cluster.
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { LIVENESS } from '../../../../actors/node/liveness.ts';
-import {
-  ADDRESS_LIFETIME_SECONDS,
-  MemoryAnnouncedAddresses,
-} from '../../../../actors/node/ports/announced-addresses.ts';
+import { ADDRESS_LIFETIME_SECONDS } from '../../../../actors/node/ports/announced-addresses.ts';
+import { MemoryAnnouncedAddresses } from '../../../../drivers/network/memory-announced-addresses.ts';
 import { agentFixture } from '../../../support/fake-host.ts';
 
 const { disconnectThresholdMs, reconnectGraceMs, heartbeatMs, rulesCheckMs, addressAttempts } = AGENT_LIMITS;
