@@ -31,6 +31,35 @@ export function parseDuration(text: string): number | undefined {
   return parts.reduce((sum, [, count, unit]) => sum + Number(count) * units[unit!]!, 0);
 }
 
+/** Formats whole milliseconds as Go does: `0s`, `796ms`, `1.594s`, `1m2.5s`. */
+export function goDuration(ms: number): string {
+  const whole = Math.floor(ms);
+  if (whole === 0) return '0s';
+  if (whole < 1_000) return `${whole}ms`;
+  const [hours, minutes] = [Math.floor(whole / 3_600_000), Math.floor(whole / 60_000) % 60];
+  const seconds = `${(whole % 60_000) / 1_000}s`;
+  if (hours > 0) return `${hours}h${minutes}m${seconds}`;
+  return minutes > 0 ? `${minutes}m${seconds}` : seconds;
+}
+
+/**
+ * Formats a duration without the units that are zero: `0.15s`, `5m`, `1h2m3.4s`. `parseDuration` reads the result,
+ * unless it has days.
+ */
+export function shortDuration(ms: number, largestUnit: 'h' | 'd' = 'h'): string {
+  const whole = Math.round(ms);
+  if (whole < 0) return `-${shortDuration(-whole, largestUnit)}`;
+  const days = largestUnit === 'd' ? Math.floor(whole / 86_400_000) : 0;
+  const parts = {
+    d: days,
+    h: Math.floor(whole / 3_600_000) - days * 24,
+    m: Math.floor(whole / 60_000) % 60,
+    s: (whole % 60_000) / 1_000,
+  };
+  const texts = Object.entries(parts).map(([unit, count]) => (count > 0 ? `${count}${unit}` : ''));
+  return texts.join('') || '0s';
+}
+
 /** For a duration in days or weeks, the end of an error's message that gives it in hours. Otherwise it is empty. */
 export function daysAdvice(value: unknown): string {
   const match = typeof value === 'string' && /^(\d+(?:\.\d+)?) ?(d|days?|w|weeks?)(\d.*)?$/.exec(value);

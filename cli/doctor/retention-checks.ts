@@ -11,6 +11,7 @@ import {
 } from '../../actors/runtime/index.ts';
 import { type Check, ok, warning } from '../../daemon/checks/check.ts';
 import type { Bucket, BucketUsage } from '../../messaging/ports.ts';
+import { shortDuration } from '../../schemas/time.ts';
 
 /** A busy store exceeds the limit by the writes of its history, and by those during a round of the cleaner. */
 const AGE_ALLOWANCE = 2_000_000;
@@ -51,12 +52,7 @@ function ageCheck(usage: BucketUsage, hasPolicy: boolean): Check {
 }
 
 function policyText({ maxAgeMs, maxBytes = DEFAULT_RETENTION.maxBytes }: Retention): string {
-  return `kept ${maxAgeMs === undefined ? '' : `for ${durationText(maxAgeMs)}, `}up to ${mebibytes(maxBytes)}`;
-}
-
-function durationText(ms: number): string {
-  if (ms % 3_600_000 === 0) return `${ms / 3_600_000}h`;
-  return ms % 60_000 === 0 ? `${ms / 60_000}m` : `${ms / 1_000}s`;
+  return `kept ${maxAgeMs === undefined ? '' : `for ${shortDuration(maxAgeMs)}, `}up to ${mebibytes(maxBytes)}`;
 }
 
 function mebibytes(bytes: number): string {

@@ -1,9 +1,11 @@
 // Evicts the pods of a node concurrently, under one shared timeout. Each eviction is retried while a
 // PodDisruptionBudget refuses it, and is complete once the pod is deleted.
+
 import type { Client } from '../../client/index.ts';
 import { poll } from '../../messaging/retry.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { goDuration } from '../../schemas/time.ts';
 import { markDryRun } from '../change/dry-run.ts';
 import type { Session } from '../session.ts';
 
@@ -41,7 +43,7 @@ export class PodEvictor {
     try {
       const outcomes = await Promise.all(pods.map((pod) => this.evictPod(pod, cancelled.signal)));
       if (session.io.signal.aborted) throw session.interrupted();
-      return outcomes.every(Boolean) ? [] : [`drain did not complete within ${formatGoDuration(timeoutMs)}`];
+      return outcomes.every(Boolean) ? [] : [`drain did not complete within ${goDuration(timeoutMs)}`];
     } finally {
       end();
       timer?.cancel();
@@ -103,13 +105,4 @@ export class PodEvictor {
     }
     return false;
   }
-}
-
-/** Formats a duration as Go does: `1m30s`. */
-function formatGoDuration(ms: number): string {
-  const seconds = ms / 1_000;
-  const [hours, minutes] = [Math.floor(seconds / 3_600), Math.floor((seconds % 3_600) / 60)];
-  const rest = `${Math.round((seconds % 60) * 1_000) / 1_000}s`;
-  if (hours > 0) return `${hours}h${minutes}m${rest}`;
-  return minutes > 0 ? `${minutes}m${rest}` : rest;
 }

@@ -4,18 +4,12 @@ const TICK_SECONDS = [
 ];
 const MAX_TICKS = 10;
 
+import { shortDuration } from '../../schemas/time.ts';
+
 export function ticksUntil(endMs: number): number[] {
   const stepMs = 1_000 * (TICK_SECONDS.find((seconds) => endMs <= seconds * 1_000 * MAX_TICKS) ?? 86_400);
   return Array.from({ length: Math.floor(endMs / stepMs) + 1 }, (_, index) => index * stepMs);
 }
 
-/** `1h2m3.4s`, without the parts that are zero. */
-export function timeLabel(ms: number): string {
-  const tenths = Math.round(ms / 100);
-  const parts = { h: Math.floor(tenths / 36_000), m: Math.floor(tenths / 600) % 60, s: (tenths % 600) / 10 };
-  return (
-    Object.entries(parts)
-      .map(([unit, count]) => (count > 0 ? `${count}${unit}` : ''))
-      .join('') || '0s'
-  );
-}
+/** In tenths of a second, such as `1h2m3.4s`. */
+export const timeLabel = (ms: number): string => shortDuration(Math.max(0, Math.round(ms / 100)) * 100);

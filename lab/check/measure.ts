@@ -1,6 +1,6 @@
 // Reads the effect on a workload from the measurements of a run.
 import type { Service } from '../../schemas/service/kind.ts';
-import { formatMs } from '../engine/explanation.ts';
+import { shortDuration } from '../../schemas/time.ts';
 import { pathOf } from '../engine/objects.ts';
 import type { ContainerExit, ServiceMeasurement } from '../engine/result.ts';
 import { ownerOf, type Workload } from './application.ts';
@@ -17,7 +17,8 @@ export interface Outage {
 }
 
 /** `5m40s`. */
-export const durationText = (ms: number): string => formatMs(Math.max(1, Math.round(ms / 1_000)) * 1_000);
+export const durationText = (ms: number): string =>
+  shortDuration(Math.max(1, Math.round(ms / 1_000)) * 1_000);
 
 /** The ports that clients use. A port that only exposes metrics has none. */
 export function clientPortsOf({ metadata, spec }: Service): number[] {

@@ -2,12 +2,12 @@
 // A timeout fails the run.
 import { parseObjectId } from '../../client/target.ts';
 import type { Random } from '../../messaging/ports.ts';
+import { shortDuration } from '../../schemas/time.ts';
 import type { AwaitedStep, ExecStep, ReleaseStep } from '../scenarios/scenario.ts';
 import type { ApiSteps } from './api-steps.ts';
 import type { Problem } from './check.ts';
 import { unfinishedDrain } from './drains.ts';
 import { runExec } from './exec-step.ts';
-import { formatMs } from './explanation.ts';
 import type { StepOutcome } from './no-effect.ts';
 import { labelOf } from './objects.ts';
 import { Release } from './release-step.ts';
@@ -122,7 +122,7 @@ export class AwaitedSteps {
       const problem = findProblem();
       if (problem && atMs - sinceMs >= step.timeoutMs) {
         const { subject, related } = problem;
-        const message = `${problem.message} (after ${formatMs(step.timeoutMs)})`;
+        const message = `${problem.message} (after ${shortDuration(step.timeoutMs)})`;
         onTimeout?.({
           id: step.id,
           invariant: step.name ?? step.type,

@@ -1,6 +1,7 @@
 // Finds what a run of a scenario has not tested, apart from its single steps.
 import { BUILT_IN } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { shortDuration } from '../../schemas/time.ts';
 import {
   appliedObjects,
   flattenSteps,
@@ -8,7 +9,6 @@ import {
   isListed,
   type Scenario,
 } from '../scenarios/scenario.ts';
-import { formatMs } from './explanation.ts';
 import { OTHER_WORK_NAMESPACE } from './other-work.ts';
 import type { RunProblem, RunResult } from './result.ts';
 import { endsWithExec } from './unchecked.ts';
@@ -67,8 +67,8 @@ function excessOf(maxGapMs: number, { durationMs, invariants }: Scenario): strin
   const limits = invariants.flatMap((spec) => (spec.type === 'converges' ? spec.withinMs : []));
   if (limits.length === 0) return false;
   const runMs = durationMs + Math.min(...limits);
-  const run = `the ${formatMs(runMs)} that spec.duration and converges allow the run`;
-  return maxGapMs > runMs && `its maxGap of ${formatMs(maxGapMs)} exceeds ${run}. Lower it`;
+  const run = `the ${shortDuration(runMs)} that spec.duration and converges allow the run`;
+  return maxGapMs > runMs && `its maxGap of ${shortDuration(maxGapMs)} exceeds ${run}. Lower it`;
 }
 
 function hasDisturbance({ steps, images }: Scenario): boolean {

@@ -1,4 +1,5 @@
 // Explains a failure in a few lines: the faults and user steps, their consequences, and the violated check.
+import { shortDuration } from '../../schemas/time.ts';
 import type { StepResult, Violation } from './result.ts';
 
 export interface TimedLine {
@@ -8,13 +9,6 @@ export interface TimedLine {
 
 const MAX_STEPS = 12;
 const MAX_NAMED_HITS = 3;
-
-/** `1m5.25s`. */
-export function formatMs(ms: number): string {
-  const roundedMs = Math.round(ms);
-  const [minutes, seconds] = [Math.floor(roundedMs / 60_000), (roundedMs % 60_000) / 1_000];
-  return minutes > 0 ? `${minutes}m${seconds > 0 ? `${seconds}s` : ''}` : `${seconds}s`;
-}
 
 export function explain(
   steps: readonly StepResult[],
@@ -32,7 +26,7 @@ export function explain(
   const verdict = { atMs: violation.atMs, text: `violated ${violation.invariant}: ${violation.message}` };
   const cause = violation.cause ? [{ atMs: violation.atMs, text: `cause: ${violation.cause}` }] : [];
   return [...[...causes, ...chain].sort(byTime), ...cause, verdict].map(
-    ({ atMs, text }) => `${formatMs(atMs).padStart(10)}  ${text}`,
+    ({ atMs, text }) => `${shortDuration(atMs).padStart(10)}  ${text}`,
   );
 }
 

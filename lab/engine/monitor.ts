@@ -1,8 +1,8 @@
 // Evaluates the invariants after every change of the cluster, measures gaps (periods in which one does not hold), and
 // ends the run at the first violation.
 import type { Timer } from '../../messaging/ports.ts';
+import { shortDuration } from '../../schemas/time.ts';
 import type { Check, Problem } from './check.ts';
-import { formatMs } from './explanation.ts';
 import type { RunTimeline, Violation } from './result.ts';
 import type { ClusterState } from './state.ts';
 import { TimelineRecorder } from './timeline-recorder.ts';
@@ -120,7 +120,7 @@ function violationOf(
   atMs: number,
 ): Violation {
   const limit =
-    mode === 'always' ? `for ${formatMs(limitMs)}` : `${formatMs(limitMs)} after the faults ended`;
+    mode === 'always' ? `for ${shortDuration(limitMs)}` : `${shortDuration(limitMs)} after the faults ended`;
   const message = limitMs > 0 ? `${problem.message} (${limit})` : problem.message;
   return { id, invariant: name, ...problem, message, sinceMs: Math.round(sinceMs), atMs: Math.round(atMs) };
 }

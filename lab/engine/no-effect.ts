@@ -1,7 +1,7 @@
 // Explains the faults and steps that had no effect. A run has not tested what such a step was written for.
 import type { StreamDelivery } from '../../messaging/simulated-invocation.ts';
+import { shortDuration } from '../../schemas/time.ts';
 import { type FaultStep, flattenSteps, type Scenario, type Step } from '../scenarios/scenario.ts';
-import { formatMs } from './explanation.ts';
 import { durationOf, isFault } from './plan.ts';
 import type { RunProblem, RunResult, StepResult } from './result.ts';
 
@@ -126,7 +126,7 @@ function cutShortGap(
     .reduce((ms, span) => Math.min(ms, span.startMs), Infinity);
   const endMs = firstMs + wantedMs;
   if (wantedMs === 0 || !Number.isFinite(endMs) || endMs <= durationMs + LATE_END_MS) return undefined;
-  const lasted = `lasted only ${formatMs(Math.max(0, durationMs - firstMs))} of its ${formatMs(wantedMs)}`;
-  const advice = `Raise spec.duration to at least ${formatMs(endMs)}, or shorten the fault`;
+  const lasted = `lasted only ${shortDuration(Math.max(0, durationMs - firstMs))} of its ${shortDuration(wantedMs)}`;
+  const advice = `Raise spec.duration to at least ${shortDuration(endMs)}, or shorten the fault`;
   return stepGap('incomplete', fault, `${lasted}, because the fault phase ended. ${advice}`);
 }

@@ -6,13 +6,14 @@ import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { BUILT_IN, type KindTable } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { shortDuration } from '../../schemas/time.ts';
 import { appliedObjects, type Scenario } from '../scenarios/scenario.ts';
 import type { Check, Problem } from './check.ts';
 import { convergenceProblem } from './convergence.ts';
 import { coverageGaps } from './coverage.ts';
 import { errorRateViolation } from './error-rate.ts';
 import { unfinishedExec } from './exec-step.ts';
-import { explain, formatMs } from './explanation.ts';
+import { explain } from './explanation.ts';
 import { checkReferences } from './input-errors.ts';
 import { builtInCheck, finalCheck } from './invariants.ts';
 import { JobWatch } from './jobs.ts';
@@ -181,7 +182,8 @@ async function waitForJobs(jobs: JobWatch, { clock }: LabWorld, signal: AbortSig
 }
 
 function failedSetup(world: LabWorld, problem: Problem, withinMs: number): Outcome {
-  const message = `the manifests did not settle within ${formatMs(withinMs)}, before any fault: ${problem.message}`;
+  const within = shortDuration(withinMs);
+  const message = `the manifests did not settle within ${within}, before any fault: ${problem.message}`;
   const violation = { id: 'setup', invariant: 'converges', ...problem, message, sinceMs: 0, atMs: 0 };
   return {
     endMs: 0,

@@ -1,7 +1,9 @@
 // The states and transitions of a kind and of its child machines, under names that are the same in every run.
+
 import type { AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
 import { isRetryMachine, nodesOf } from '../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../actors/resources/index.ts';
+import { shortDuration } from '../../schemas/time.ts';
 import type { ExploreChart } from './result.ts';
 
 export type Transitions = readonly AnyTransitionDefinition[];
@@ -92,20 +94,7 @@ function triggerOf(transition: AnyTransitionDefinition): string {
 }
 
 /** Such as `2d3h` or `0.15s`. */
-export function durationText(ms: number): string {
-  const whole = Math.round(ms);
-  const parts = {
-    d: Math.floor(whole / 86_400_000),
-    h: Math.floor(whole / 3_600_000) % 24,
-    m: Math.floor(whole / 60_000) % 60,
-    s: (whole % 60_000) / 1_000,
-  };
-  return (
-    Object.entries(parts)
-      .map(([unit, count]) => (count > 0 ? count + unit : ''))
-      .join('') || '0s'
-  );
-}
+export const durationText = (ms: number): string => shortDuration(ms, 'd');
 
 /** The node and those below it that are active in this state value. */
 export function activeNodes(node: AnyStateNode, value: unknown): AnyStateNode[] {

@@ -2,7 +2,8 @@
 
 import type { KubeObject } from '../../schemas/object.ts';
 import { checkArgument, fields, mandatory, must, ofType, refuse } from '../../schemas/options.ts';
-import { explain, formatMs } from '../engine/explanation.ts';
+import { shortDuration } from '../../schemas/time.ts';
+import { explain } from '../engine/explanation.ts';
 import type {
   ClusterSnapshot,
   Divergence,
@@ -169,7 +170,7 @@ function divergenceOf(trace: SimTrace, expected: ReplayFile, zeroMs: number): Di
   const offset = now.findIndex((byte, index) => byte !== before[index]);
   const step = ((offset < 0 ? now.length : offset) >> 1) + 1;
   const event = trace.eventAt(step);
-  const when = event && event.atMs >= zeroMs ? `at ${formatMs(event.atMs - zeroMs)}` : 'during setup';
+  const when = event && event.atMs >= zeroMs ? `at ${shortDuration(event.atMs - zeroMs)}` : 'during setup';
   const what = event ? `, ${when}: ${describeEvent(event, trace)}` : offset < 0 ? ', where it ended' : '';
   const causes =
     'Either code has changed, or it uses real time, randomness, I/O or state from an earlier run';

@@ -1,5 +1,5 @@
 // Measures the failures, outages and latency of a history of writes, and applies a test's limits to them. Pure.
-import { formatMs } from '../../engine/explanation.ts';
+import { shortDuration } from '../../../schemas/time.ts';
 import type { LoadMeasurement, Span } from '../../engine/result.ts';
 import type { LoadOptions, WriteRecord } from './types.ts';
 
@@ -80,7 +80,7 @@ export function breachesOf(
   const breaches: Breach[] = [];
   const failed = history.filter((record) => hasFailed(record, timeoutMs));
   if (failed.length > maxFailed) {
-    const { startMs, error = `no reply within ${formatMs(timeoutMs)}` } = failed[0]!;
+    const { startMs, error = `no reply within ${shortDuration(timeoutMs)}` } = failed[0]!;
     const count = `${failed.length} of ${history.length}`;
     breaches.push({
       text: `${count} requests failed, and maxFailed is ${maxFailed}; first error: ${error}`,
@@ -92,7 +92,7 @@ export function breachesOf(
   if (long.length > 0) {
     const { startMs } = long[0]!;
     breaches.push({
-      text: `no request was acknowledged for ${formatMs(longestOf(long))}, and maxOutageMs is ${maxOutageMs}`,
+      text: `no request was acknowledged for ${shortDuration(longestOf(long))}, and maxOutageMs is ${maxOutageMs}`,
       sinceMs: startMs,
       atMs: startMs + maxOutageMs,
     });

@@ -6,7 +6,7 @@ import { AssertionError } from 'node:assert';
 import { stripVTControlCharacters, types } from 'node:util';
 import { poll } from '../../../messaging/retry.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { formatMs } from '../../engine/explanation.ts';
+import { shortDuration } from '../../../schemas/time.ts';
 import type { CheckOutcome, CheckResult, Span, Violation } from '../../engine/result.ts';
 import { ignoredResult } from '../../engine/rule-result.ts';
 import { type CheckerContext, endsWithin, errorText, RETRY_MS, refusalIn } from './attempts.ts';
@@ -149,7 +149,7 @@ export class NamedCheck {
       note(wrong ? 'broken' : 'held', { message: `the check returned ${wrong}` });
     }, noteError);
     if (await endsWithin(this.#context, ended, timeoutMs)) return true;
-    note('unanswered', `no reply within ${formatMs(timeoutMs)}`);
+    note('unanswered', `no reply within ${shortDuration(timeoutMs)}`);
     isLate = true;
     return false;
   }
@@ -174,7 +174,7 @@ export class NamedCheck {
 
   #silence(): { error: Error; sinceMs: number; atMs: number } {
     const atMs = this.#endMs ?? this.#now();
-    const reason = `the check did not answer within ${formatMs(atMs - this.#startMs)}`;
+    const reason = `the check did not answer within ${shortDuration(atMs - this.#startMs)}`;
     const error = new TroupeError('TIMEOUT', `${this.name}: ${reason}${this.#quoteError()}`);
     return { error, sinceMs: this.#startMs, atMs };
   }

@@ -9,7 +9,7 @@ import type { Clock } from '../../../messaging/ports.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { locate } from '../../../schemas/manifest.ts';
-import { formatMs } from '../../engine/explanation.ts';
+import { shortDuration } from '../../../schemas/time.ts';
 import { JobWatch } from '../../engine/jobs.ts';
 import { objectForKubernetes } from '../../engine/kubernetes-profile.ts';
 import { applyManifests, settle } from '../../engine/run.ts';
@@ -159,7 +159,7 @@ async function setupFailure(
   if (!problem) return missing.signal.reason;
   const advice = report ? `The report in ${report} has the logs` : 'Set options.report to get the logs';
   const lines = [
-    `the manifests did not settle within ${formatMs(setupTimeoutMs)}: ${problem.message}. ${advice}`,
+    `the manifests did not settle within ${shortDuration(setupTimeoutMs)}: ${problem.message}. ${advice}`,
     ...(await world.exits.describe()).slice(0, MAX_SETUP_EXITS).map(exitText),
   ];
   return new TroupeError('TIMEOUT', evidence.redactor()(lines.join('\n')));

@@ -1,5 +1,5 @@
 // Finds what a test of `startLab` has not tested, apart from its single steps. Pure.
-import { formatMs } from '../../engine/explanation.ts';
+import { shortDuration } from '../../../schemas/time.ts';
 import { durationOf, isFault } from '../../engine/plan.ts';
 import type { RunProblem, Span, StepResult } from '../../engine/result.ts';
 import { ignoredResultText } from '../../engine/rule-result.ts';
@@ -103,7 +103,7 @@ function checkGaps(check: NamedCheck, lasting: readonly StepResult[]): RunProble
   }
   if (check.hasFallenSilent) {
     const advice = 'Wait for the system to recover before you stop it';
-    const message = `${name}: the check has not answered since ${formatMs(check.answeredAtMs!)}. ${advice}`;
+    const message = `${name}: the check has not answered since ${shortDuration(check.answeredAtMs!)}. ${advice}`;
     gaps.push(gap('no-last-answer', message, `no-last-answer:${name}`));
   }
   return gaps.map((one) => ({ ...one, details }));

@@ -7,7 +7,7 @@ import { retry } from '../../../messaging/retry.ts';
 import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { checkArgument, integer } from '../../../schemas/options.ts';
-import { formatMs } from '../../engine/explanation.ts';
+import { shortDuration } from '../../../schemas/time.ts';
 import { type CheckerContext, endsWithin, errorText, RETRY_MS, refusalIn } from './attempts.ts';
 import { breachesOf, measureLoad, outagesOf } from './load.ts';
 import type { LoadOptions, WriteRecord, Writes, WritesResult } from './types.ts';
@@ -115,7 +115,7 @@ export class WriteChecker implements Writes {
     if (seen >= count) return;
     const progress = `${this.name}: ${seen} of ${count} writes were acknowledged`;
     if (signal.aborted) throw new TroupeError('UNAVAILABLE', `${progress} before writing stopped`);
-    const error = `${progress}, and none for ${formatMs(this.#waitMs)}${this.#lastError()}`;
+    const error = `${progress}, and none for ${shortDuration(this.#waitMs)}${this.#lastError()}`;
     this.interruptions.push({ atMs: this.#now(), error, isOutage: true });
     throw new TroupeError('TIMEOUT', error);
   }
@@ -226,7 +226,7 @@ export class WriteChecker implements Writes {
     const ended = write().catch((error: unknown) => end({ error: errorText(error) }));
     await this.#endsWithin(ended, this.timeoutMs);
     if (records[n - 1] === started)
-      end({ error: `no reply within ${formatMs(this.#now() - started.startMs)}` });
+      end({ error: `no reply within ${shortDuration(this.#now() - started.startMs)}` });
     return records[n - 1]!;
   }
 
@@ -252,7 +252,7 @@ export class WriteChecker implements Writes {
       signal.throwIfAborted();
       if (!retryIf(cause)) throw cause;
       // The error gets no `cause`, because test runners print its fields, which can hold a driver's credentials.
-      const reason = `no read succeeded within ${formatMs(this.#waitMs)}`;
+      const reason = `no read succeeded within ${shortDuration(this.#waitMs)}`;
       throw new TroupeError('TIMEOUT', `${this.name}: ${reason}${this.#quote(errorText(cause))}`);
     });
   }

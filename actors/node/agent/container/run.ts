@@ -3,6 +3,7 @@
 // the back-off reason replaces it.
 
 import { backOff } from '../../../../schemas/back-off.ts';
+import { goDuration } from '../../../../schemas/time.ts';
 import { eventOf } from '../../../resources/index.ts';
 import type { ProbeName } from '../probes/machine.ts';
 import { timeLeftMs } from '../time-left.ts';
@@ -154,13 +155,6 @@ export type ObservationEvent = ContainerEventOf<(typeof OBSERVATION_EVENT_TYPES)
 export const asObservationEvent = (event: ContainerEvent): ObservationEvent =>
   eventOf(event, ...OBSERVATION_EVENT_TYPES);
 
-/** Formats a duration as Kubernetes does: `10s`, `1m20s`, `5m0s`. */
-export function durationText(ms: number): string {
-  const seconds = Math.round(ms / 1_000);
-  const minutes = Math.floor(seconds / 60);
-  return minutes === 0 ? `${seconds}s` : `${minutes}m${seconds % 60}s`;
-}
-
 export function crashDelayMs({ crashCount, settings }: ContainerContext): number {
   return crashCount === 0 ? 0 : backOff(crashCount - 1, settings.backOffBaseMs, settings.backOffMaxMs);
 }
@@ -184,7 +178,7 @@ export function wantsRestart({ settings, current, isUnhealthy, isOutdated }: Con
 
 export function crashWaiting(context: ContainerContext): Waiting {
   const { name, podLabel } = context.settings;
-  const delay = durationText(crashDelayMs(context));
+  const delay = goDuration(Math.round(crashDelayMs(context) / 1_000) * 1_000);
   const message = `back-off ${delay} restarting failed container=${name} pod=${podLabel}`;
   return { reason: 'CrashLoopBackOff', message };
 }

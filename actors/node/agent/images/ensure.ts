@@ -1,7 +1,9 @@
 // Ensures that a container's image is present according to its pull policy, and records kubelet's Events. The container
 // machine decides about retries.
+
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import { type ImageName, parseImageName } from '../../../../schemas/pod/image-name.ts';
+import { goDuration } from '../../../../schemas/time.ts';
 import { type Image, runtimeErrorKind } from '../../ports/runtime.ts';
 import type { ContainerEvent } from '../container/run.ts';
 import type { ContainerScope } from '../container/scope.ts';
@@ -140,15 +142,4 @@ function pullFailed(scope: ContainerScope, image: string, error: unknown): Conta
   }
   const needsDiskFullHint = runtimeErrorKind(error) === 'diskFull' && !/no space/i.test(text);
   return failed(scope, 'ErrImagePull', needsDiskFullHint ? `no space left on device: ${text}` : text);
-}
-
-/** Formats whole milliseconds as Go does: `0s`, `796ms`, `1.594s`, `1m2.5s`. */
-export function goDuration(ms: number): string {
-  const whole = Math.floor(ms);
-  if (whole === 0) return '0s';
-  if (whole < 1_000) return `${whole}ms`;
-  const [hours, minutes] = [Math.floor(whole / 3_600_000), Math.floor(whole / 60_000) % 60];
-  const seconds = `${(whole % 60_000) / 1_000}s`;
-  if (hours > 0) return `${hours}h${minutes}m${seconds}`;
-  return minutes > 0 ? `${minutes}m${seconds}` : seconds;
 }

@@ -3,7 +3,7 @@
 
 import type { Clock, Timer } from '../../../../messaging/ports.ts';
 import { keyedSerialQueue } from '../../../../messaging/serial-queue.ts';
-import { durationText } from '../container/run.ts';
+import { goDuration } from '../../../../schemas/time.ts';
 
 interface PendingStep {
   readonly operation: string;
@@ -43,7 +43,7 @@ export class VolumeOperations {
     let timer: Timer | undefined;
     const timeout = new Promise<never>((_, reject) => {
       timer = this.clock.after(this.timeoutMs, () => {
-        const duration = durationText(this.clock.monotonic() - since);
+        const duration = goDuration(Math.round((this.clock.monotonic() - since) / 1_000) * 1_000);
         reject(new StepTimeout(`${operation} volume "${volume}" timed out after ${duration}`));
       });
     });

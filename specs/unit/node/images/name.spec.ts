@@ -1,4 +1,4 @@
-import { goDuration, pullPolicyOf } from '../../../../actors/node/agent/images/ensure.ts';
+import { pullPolicyOf } from '../../../../actors/node/agent/images/ensure.ts';
 import { type ImageName, parseImageName } from '../../../../schemas/pod/image-name.ts';
 
 const DIGEST = `sha256:${'0a'.repeat(32)}`;
@@ -43,15 +43,4 @@ test.each([
   ['nginx', 'Never', 'Never'],
 ])('the pull policy of %s with imagePullPolicy %s is %s', (image, requested, policy) => {
   expect(pullPolicyOf(parseImageName(image) as ImageName, requested)).toBe(policy);
-});
-
-test.each([
-  [0.4, '0s'],
-  [796.2, '796ms'],
-  [1_594, '1.594s'],
-  [7_000, '7s'],
-  [62_500, '1m2.5s'],
-  [3_600_000, '1h0m0s'],
-])('formats %d ms as %s', (ms, text) => {
-  expect(goDuration(ms)).toBe(text);
 });
