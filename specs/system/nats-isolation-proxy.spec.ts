@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { headers } from '@nats-io/transport-node';
 import { newAuthority, newServerCertificate } from '../../daemon/nats-server/certificate.ts';
-import { FrameReader } from '../../drivers/network/nats-isolation/frames.ts';
+import { FrameReader } from '../../messaging/nats/frames.ts';
 import { credsText, newUser, readCreds } from '../../messaging/nats/trust.ts';
 import { privateKeyOf, signNonce } from '../../messaging/nats/user-key.ts';
 import { type ApplicationNats, applicationNats } from '../support/application-nats.ts';

@@ -3,12 +3,12 @@
 // credential. The server therefore still enforces permissions, expiry and revocation.
 import { type KeyObject, verify } from 'node:crypto';
 import type { Socket } from 'node:net';
+import { type Frame, FrameReader, lineOf, optionsOf, ProtocolError } from '../../../messaging/nats/frames.ts';
 import { applicationJwt, credsText, readCreds, userKeysFromSeed } from '../../../messaging/nats/trust.ts';
 import { derivedSeed, privateKeyOf, signNonce } from '../../../messaging/nats/user-key.ts';
 import { isWebSocketUrl } from '../../../messaging/nats/websocket.ts';
 import { orElse } from '../../../schemas/errors.ts';
 import type { PodCredential } from '../../../schemas/protocols/nats-identity.ts';
-import { type Frame, FrameReader, lineOf, optionsOf, ProtocolError } from './frames.ts';
 import { refusalOf } from './rules.ts';
 import { dialServer, type Servers, type Upstream } from './upstream.ts';
 

@@ -1,7 +1,8 @@
 // What an isolated pod may ask the server to send. The server checks the subject of each message against the pod's
 // permissions. So if every other subject that the message names is in the pod's inbox, the pod reaches only its grant.
+
+import type { FramedMessage } from '../../../messaging/nats/frames.ts';
 import { orElse } from '../../../schemas/errors.ts';
-import type { FramedMessage } from './frames.ts';
 
 /** A server maps the prefix of its JetStream domain to `$JS.API` before it checks permissions. */
 const CREATES_CONSUMER = /^\$JS\.([^.]+\.)?API\.CONSUMER\.(DURABLE\.)?CREATE\./;

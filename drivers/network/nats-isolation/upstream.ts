@@ -2,9 +2,9 @@
 import { on, once } from 'node:events';
 import { connect, isIP, type Socket } from 'node:net';
 import { checkServerIdentity, connect as connectTls } from 'node:tls';
+import { FrameReader, optionsOf } from '../../../messaging/nats/frames.ts';
 import { dialWebSocket, isWebSocketUrl } from '../../../messaging/nats/websocket.ts';
 import type { PodCredential } from '../../../schemas/protocols/nats-identity.ts';
-import { FrameReader, optionsOf } from './frames.ts';
 
 const DIAL_MS = 3_000;
 const NATS_PORT = 4_222;
