@@ -1,8 +1,9 @@
-// Splits either direction of a NATS client connection into frames, and encodes frames.
+// Decodes the frames of a NATS client connection as text, and encodes frames.
+import { FrameReader, ProtocolError, type Frame as RawFrame } from '../../messaging/nats/frames.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
-/** Both exceed the server's defaults, so that a client gets the server's own error for a frame that is too large. */
-export const FRAME_LIMITS = { lineBytes: 64 * 1024, payloadBytes: 8 * 1024 * 1024 };
+/** Exceeds the server's default, so that a client gets the server's own error for a message that is too large. */
+export const MAX_PAYLOAD_BYTES = 8 * 1024 * 1024;
 
 export interface Message {
   readonly subject: string;
@@ -22,69 +23,33 @@ export interface Frame {
   readonly message?: Message;
 }
 
-interface ControlLine extends Pick<Frame, 'op' | 'args'> {
-  readonly lineBytes: number;
-  readonly frameBytes: number;
-  readonly headBytes?: number;
-  readonly address?: Pick<Message, 'subject' | 'reply' | 'sid'>;
-}
-
-const invalid = (problem: string): TroupeError =>
-  new TroupeError('BAD_REQUEST', `invalid NATS protocol: ${problem}`);
-
-export class FrameParser {
-  #chunks: Buffer[] = [];
-  #sizeBytes = 0;
-  #line: ControlLine | undefined;
-
-  /** Returns the frames that `chunk` completes. Errors: `BAD_REQUEST`, after which the parser is unusable. */
-  push(chunk: Buffer): Frame[] {
-    this.#chunks.push(chunk);
-    this.#sizeBytes += chunk.length;
-    if (this.#line && this.#sizeBytes < this.#line.frameBytes) return [];
-    let rest = Buffer.concat(this.#chunks);
-    const frames: Frame[] = [];
-    this.#line ??= controlLine(rest);
-    while (this.#line && rest.length >= this.#line.frameBytes) {
-      frames.push(frameOf(this.#line, rest.subarray(0, this.#line.frameBytes)));
-      rest = rest.subarray(this.#line.frameBytes);
-      this.#line = controlLine(rest);
+/**
+ * Returns the reader of one direction of a connection, which returns the frames that each chunk completes.
+ * Its errors: `BAD_REQUEST`, after which it is unusable.
+ */
+export function frameReader(): (chunk: Buffer) => Frame[] {
+  const reader = new FrameReader();
+  reader.maxPayloadBytes = MAX_PAYLOAD_BYTES;
+  return (chunk) => {
+    try {
+      return Array.from(reader.read(chunk), decode);
+    } catch (error) {
+      if (!(error instanceof ProtocolError)) throw error;
+      throw new TroupeError('BAD_REQUEST', `invalid NATS protocol: ${error.problem}`);
     }
-    this.#chunks = [rest];
-    this.#sizeBytes = rest.length;
-    return frames;
-  }
+  };
 }
 
-function controlLine(bytes: Buffer): ControlLine | undefined {
-  const lineBytes = bytes.indexOf('\n') + 1;
-  if ((lineBytes || bytes.length) > FRAME_LIMITS.lineBytes)
-    throw invalid(`a line exceeds ${FRAME_LIMITS.lineBytes} bytes`);
-  if (lineBytes === 0) return undefined;
-  const [name = '', ...args] = bytes.toString('utf8', 0, lineBytes).match(/[^ \t\r\n]+/g) ?? [];
-  const op = name.toUpperCase();
-  if (!/^H?(PUB|MSG)$/.test(op)) return { op, args, lineBytes, frameBytes: lineBytes };
-  const words = [...args];
-  const sizes = op.startsWith('H') ? words.splice(-2) : ['0', ...words.splice(-1)];
-  const subject = words.shift();
-  const sid = op.endsWith('MSG') ? (words.shift() ?? '') : undefined;
-  if (!subject || sid === '' || words.length > 1 || !sizes.every((size) => /^\d+$/.test(size)))
-    throw invalid(`wrong arguments of ${op}`);
-  const [headBytes, totalBytes] = sizes.map(Number) as [number, number];
-  if (totalBytes > FRAME_LIMITS.payloadBytes)
-    throw invalid(`a payload exceeds ${FRAME_LIMITS.payloadBytes} bytes`);
-  if (headBytes > totalBytes) throw invalid('the headers are larger than their message');
-  const address = { subject, sid, reply: words[0] };
-  return { op, args, lineBytes, frameBytes: lineBytes + totalBytes + 2, headBytes, address };
+function decode({ operation: op, args, bytes, message }: RawFrame): Frame {
+  const frame = { op, args: args.map(utf8), bytes };
+  if (!message) return frame;
+  const { subject, reply, headers, body } = message;
+  const sid = op.endsWith('MSG') ? frame.args[1] : undefined;
+  const address = { subject: utf8(subject), sid, reply: reply && utf8(reply) };
+  return { ...frame, message: { ...address, head: utf8(headers), data: body } };
 }
 
-function frameOf({ op, args, lineBytes, headBytes = 0, address }: ControlLine, bytes: Buffer): Frame {
-  if (!address) return { op, args, bytes };
-  if (bytes.toString('latin1', bytes.length - 2) !== '\r\n')
-    throw invalid('a payload does not have its declared size');
-  const head = bytes.toString('utf8', lineBytes, lineBytes + headBytes);
-  return { op, args, bytes, message: { ...address, head, data: bytes.subarray(lineBytes + headBytes, -2) } };
-}
+const utf8 = (bytes: string): string => Buffer.from(bytes, 'latin1').toString();
 
 /** A delivery if the message has a `sid`, and otherwise a publish. */
 export function encode({ subject, sid, reply, head, data }: Message): Buffer {

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { isPlainObject } from '../../schemas/json.ts';
 import type { Entry } from './journal.ts';
-import { FRAME_LIMITS, jsonOf } from './protocol.ts';
+import { jsonOf, MAX_PAYLOAD_BYTES } from './protocol.ts';
 
 const COUNT_FIELD = /^n$|count|size|length|^num|^total$/i;
 
@@ -35,7 +35,7 @@ function unwrapped(envelope: Record<string, unknown>): Buffer[] | undefined {
   const rest = Object.fromEntries(
     fields.filter(([key, value]) => !(COUNT_FIELD.test(key) && value === items.length)),
   );
-  if (encoded({ ...rest, [name]: [] }).length * items.length > FRAME_LIMITS.payloadBytes) return undefined;
+  if (encoded({ ...rest, [name]: [] }).length * items.length > MAX_PAYLOAD_BYTES) return undefined;
   return items.map((item) => encoded({ ...rest, [name]: [item] }));
 }
 

@@ -1,7 +1,7 @@
 // Splits one direction of a NATS connection into operations. It accepts only what the server reads in the same way.
 
 /** The line of a CONNECT or an INFO is the longest. */
-const MAX_LINE_BYTES = 65_536;
+export const MAX_LINE_BYTES = 65_536;
 /** For each operation with a payload, the number of its fields without a reply subject. */
 const FIELDS: Readonly<Record<string, number>> = { PUB: 2, HPUB: 3, MSG: 3, HMSG: 4 };
 const CRLF = 0x0d0a;
@@ -9,6 +9,8 @@ const CRLF = 0x0d0a;
 export interface Frame {
   /** In upper case. */
   readonly operation: string;
+  /** The other words of its first line. Each character is one byte. */
+  readonly args: readonly string[];
   /** The whole operation, as it was sent. */
   readonly bytes: Buffer;
   readonly message?: FramedMessage;
@@ -23,7 +25,15 @@ export interface FramedMessage {
 }
 
 /** Its message is what a server would send in `-ERR` before it closes the connection. */
-export class ProtocolError extends Error {}
+export class ProtocolError extends Error {
+  /** What exactly is wrong. */
+  readonly problem: string;
+
+  constructor(message: string, problem: string = message) {
+    super(message);
+    this.problem = problem;
+  }
+}
 
 export class FrameReader {
   maxPayloadBytes = 0;
@@ -63,35 +73,40 @@ export class FrameReader {
     const unread = this.buffer.subarray(this.start, this.end);
     const lineBytes = unread.indexOf(0x0a) + 1;
     if ((lineBytes || unread.length) > MAX_LINE_BYTES)
-      throw new ProtocolError('Maximum Control Line Exceeded');
+      throw new ProtocolError('Maximum Control Line Exceeded', `a line exceeds ${MAX_LINE_BYTES} bytes`);
     if (lineBytes === 0) return undefined;
     const line = /^([-+a-z]+)([ \t][^\r]*)?\r\n$/i.exec(unread.toString('latin1', 0, lineBytes));
-    if (!line) throw new ProtocolError('Unknown Protocol Operation');
+    if (!line)
+      throw new ProtocolError(
+        'Unknown Protocol Operation',
+        'a line must start with an operation and end with CRLF',
+      );
     const operation = line[1]!.toUpperCase();
+    const args: string[] = line[2]?.match(/[^ \t]+/g) ?? [];
     const count = FIELDS[operation];
-    if (count === undefined) return { operation, bytes: unread.subarray(0, lineBytes) };
-    const fields: string[] = line[2]?.match(/[^ \t]+/g) ?? [];
-    const hasReply = fields.length === count + 1;
-    if (!hasReply && fields.length !== count) throw new ProtocolError('Parser Error');
-    const size = sizeIn(fields.pop()!);
-    const bodyStart = lineBytes + (operation.startsWith('H') ? sizeIn(fields.pop()!) : 0);
+    if (count === undefined) return { operation, args, bytes: unread.subarray(0, lineBytes) };
+    const hasReply = args.length === count + 1;
+    const sizes = args.slice(operation.startsWith('H') ? -2 : -1);
+    if ((!hasReply && args.length !== count) || !sizes.every((size) => /^\d{1,9}$/.test(size)))
+      throw new ProtocolError('Parser Error', `wrong arguments of ${operation}`);
+    const size = Number(sizes.at(-1));
+    const bodyStart = lineBytes + Number(sizes.at(-2) ?? 0);
     const bodyEnd = lineBytes + size;
-    if (size > this.maxPayloadBytes) throw new ProtocolError('Maximum Payload Violation');
+    if (size > this.maxPayloadBytes)
+      throw new ProtocolError('Maximum Payload Violation', `a payload exceeds ${this.maxPayloadBytes} bytes`);
+    if (bodyStart > bodyEnd)
+      throw new ProtocolError('Parser Error', 'the headers are larger than their message');
     if (unread.length < bodyEnd + 2) return undefined;
-    if (bodyStart > bodyEnd || unread.readUInt16BE(bodyEnd) !== CRLF) throw new ProtocolError('Parser Error');
+    if (unread.readUInt16BE(bodyEnd) !== CRLF)
+      throw new ProtocolError('Parser Error', 'a payload does not have its declared size');
     const message = {
-      subject: fields[0]!,
-      reply: hasReply ? fields.at(-1) : undefined,
+      subject: args[0]!,
+      reply: hasReply ? args.at(-1 - sizes.length) : undefined,
       headers: unread.toString('latin1', lineBytes, bodyStart),
       body: unread.subarray(bodyStart, bodyEnd),
     };
-    return { operation, bytes: unread.subarray(0, bodyEnd + 2), message };
+    return { operation, args, bytes: unread.subarray(0, bodyEnd + 2), message };
   }
-}
-
-function sizeIn(field: string): number {
-  if (!/^\d{1,9}$/.test(field)) throw new ProtocolError('Parser Error');
-  return Number(field);
 }
 
 /** The options of a CONNECT or an INFO. Throws if they are not JSON. */

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { createServer, type Server } from 'node:http';
 import { gunzipSync } from 'node:zlib';
-import { FRAME_LIMITS, payloadOf } from '../protocol.ts';
+import { MAX_PAYLOAD_BYTES, payloadOf } from '../protocol.ts';
 
 export interface HttpCall {
   readonly method: string;
@@ -23,11 +23,11 @@ export function httpStandIn(onCall: (call: HttpCall) => void): Server {
     let sizeBytes = 0;
     request.on('data', (chunk: Buffer) => {
       sizeBytes += chunk.length;
-      if (sizeBytes <= FRAME_LIMITS.payloadBytes) chunks.push(chunk);
+      if (sizeBytes <= MAX_PAYLOAD_BYTES) chunks.push(chunk);
     });
     request.on('end', () => {
-      if (sizeBytes > FRAME_LIMITS.payloadBytes) {
-        response.writeHead(413).end(`the body exceeds ${FRAME_LIMITS.payloadBytes} bytes`);
+      if (sizeBytes > MAX_PAYLOAD_BYTES) {
+        response.writeHead(413).end(`the body exceeds ${MAX_PAYLOAD_BYTES} bytes`);
         return;
       }
       const { method = 'GET', url = '/', headers } = request;
@@ -61,7 +61,7 @@ export function httpStandIn(onCall: (call: HttpCall) => void): Server {
 /** A body that is invalid or too large stays as it is. */
 function decoded(body: Buffer, encoding: string | undefined): Buffer {
   try {
-    return encoding === 'gzip' ? gunzipSync(body, { maxOutputLength: FRAME_LIMITS.payloadBytes }) : body;
+    return encoding === 'gzip' ? gunzipSync(body, { maxOutputLength: MAX_PAYLOAD_BYTES }) : body;
   } catch {
     return body;
   }

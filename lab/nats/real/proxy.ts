@@ -1,6 +1,6 @@
 // Relays the NATS connections of one process frame by frame, so that a frame can be dropped or delayed.
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { type Frame, FrameParser, jsonOf } from '../protocol.ts';
+import { type Frame, frameReader, jsonOf } from '../protocol.ts';
 import { LOOPBACK, listen } from './ports.ts';
 
 const MAX_CONNECTIONS = 256;
@@ -35,11 +35,11 @@ class Direction {
     this.#source = source;
     this.#target = target;
     this.#handle = handle;
-    const parser = new FrameParser();
+    const read = frameReader();
     source.setNoDelay().on('data', (chunk: Buffer) => {
       target.cork();
       try {
-        for (const frame of parser.push(chunk)) this.#accept(frame);
+        for (const frame of read(chunk)) this.#accept(frame);
       } catch (error) {
         source.destroy();
         onError(error);

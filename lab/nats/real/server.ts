@@ -11,7 +11,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { ProgramProcess } from '../../programs/process.ts';
 import { removeAtEnd } from '../../programs/real/watchdog.ts';
 import type { Settings } from '../options.ts';
-import { encode, type Frame, FrameParser, jsonOf, type Message, payloadOf } from '../protocol.ts';
+import { encode, type Frame, frameReader, jsonOf, type Message, payloadOf } from '../protocol.ts';
 import { LOOPBACK } from './ports.ts';
 
 const TIMEOUT_MS = 60_000;
@@ -102,12 +102,12 @@ export class TestServer {
       /client connections on [\d.]+:(\d+)\s/.exec(server.output)?.[1];
     const port = Number(await poll(this.#polling, undefined, () => server.ending ?? listening()));
     if (!port) throw this.#failure(server.ending ?? 'did not start');
-    const parser = new FrameParser();
+    const read = frameReader();
     const socket = connect(port, LOOPBACK).setNoDelay();
     this.#socket = socket;
     socket.on('error', () => socket.destroy());
     socket.on('data', (chunk: Buffer) => {
-      for (const frame of parser.push(chunk)) this.#receive(frame);
+      for (const frame of read(chunk)) this.#receive(frame);
     });
     socket.write(`CONNECT {"verbose":false,"headers":true,"no_responders":true}\r\nSUB ${INBOX}.* inbox\r\n`);
     for (const [index, { subject }] of this.#responders.entries())

@@ -1,6 +1,7 @@
 // The parser of the proxy of `sim nats`.
 import fc from 'fast-check';
-import { ackAddressOf, encode, FRAME_LIMITS, FrameParser, headOf } from '../../../lab/nats/protocol.ts';
+import { ackAddressOf, encode, frameReader, headOf, MAX_PAYLOAD_BYTES } from '../../../lab/nats/protocol.ts';
+import { MAX_LINE_BYTES } from '../../../messaging/nats/frames.ts';
 
 const SETTINGS = { seed: 1, numRuns: 200 };
 const word = fc.string({ unit: fc.constantFrom(...'a0.$é\u00a0'), minLength: 1 });
@@ -22,11 +23,11 @@ const message = fc.record({
 const sizes = fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 });
 
 function parse(all: Buffer, chunkSizes = [all.length]) {
-  const parser = new FrameParser();
+  const read = frameReader();
   const frames = [];
   for (let at = 0, index = 0; at < all.length; index += 1) {
     const end = at + chunkSizes[index % chunkSizes.length]!;
-    frames.push(...parser.push(all.subarray(at, end)));
+    frames.push(...read(all.subarray(at, end)));
     at = end;
   }
   return frames;
@@ -75,9 +76,10 @@ test('accepts lower case, tabs and repeated spaces, as the server does', () => {
 });
 
 test.each([
-  ['a line exceeds', 'a'.repeat(FRAME_LIMITS.lineBytes + 1)],
-  ['a payload exceeds', `PUB a ${FRAME_LIMITS.payloadBytes + 1}\r\n`],
+  ['a line exceeds', 'a'.repeat(MAX_LINE_BYTES + 1)],
+  ['a payload exceeds', `PUB a ${MAX_PAYLOAD_BYTES + 1}\r\n`],
   ['the headers are larger', 'HPUB a 5 4\r\n'],
+  ['end with CRLF', 'PING\n'],
   ['wrong arguments of MSG', 'MSG a 1\r\n'],
   ['its declared size', 'PUB a 1\r\nab\r\n'],
 ])('refuses input with "%s"', (problem, text) => {
