@@ -252,6 +252,7 @@ const USED_BY_SPECS = [
   'schemas/docs.ts',
   'drivers/disk/memory.ts',
   'drivers/health/memory.ts',
+  'drivers/network/memory-announced-addresses.ts',
   'drivers/pressure/memory.ts',
 ];
 

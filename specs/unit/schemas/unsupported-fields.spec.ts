@@ -15,6 +15,7 @@ const READERS = [
   'drivers',
   'gateway',
   'daemon/gateway/signer.ts',
+  'schemas/address-spans.ts',
   'schemas/custom/custom-kind.ts',
   'schemas/flow-control/classifier.ts',
   // `configOf` passes each field that this file lists to JetStream.
