@@ -19,7 +19,6 @@ const SPREAD: Record<Exclude<keyof World | keyof Requester, keyof ClientOptions>
   trace: hidden,
   tracer: hidden,
   onError: hidden,
-  inStartContext: hidden,
   audit: hidden,
   connectApplication: hidden,
   worker: hidden,

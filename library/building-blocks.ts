@@ -53,7 +53,6 @@ export const HOST_OPTIONS = fields<host.StartHostOptions>({
   hasDnsService: hidden,
   historyRetention: cluster.historyRetention,
   factRetention: cluster.factRetention,
-  door: hidden,
   nodeEpoch: hidden,
   startingKinds: hidden,
   observeRequest: hidden,

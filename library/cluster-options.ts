@@ -5,12 +5,7 @@ import {
   OPTIONAL_CONTROLLERS,
   type OptionalController,
 } from '../actors/disabled-controllers.ts';
-import {
-  type ActorDefinition,
-  KERNEL_LIMITS,
-  type LimitOverrides,
-  RENAMED_LIMITS,
-} from '../actors/resources/index.ts';
+import { type ActorDefinition, KERNEL_LIMITS, type LimitOverrides } from '../actors/resources/index.ts';
 import type { Retention } from '../actors/runtime/index.ts';
 import { initialRanges, type ServiceRanges } from '../actors/service/cluster-ranges.ts';
 import { poolConfig } from '../actors/service/load-balancer/config.ts';
@@ -29,11 +24,9 @@ import { Findings } from '../schemas/findings.ts';
 import { isPlainObject } from '../schemas/json.ts';
 import {
   atLeast,
-  both,
   checkArgument,
   described,
   fields,
-  hidden,
   integer,
   mapOf,
   must,
@@ -46,7 +39,7 @@ import {
 } from '../schemas/options.ts';
 import { SERVE_OPTIONS } from './actors/options.ts';
 import type { Logger } from './logger.ts';
-import { checkDefaultStore, NATS_TARGET, type NatsTarget, PASSED_ON } from './nats-target.ts';
+import { checkDefaultStore, NATS_TARGET, type NatsTarget } from './nats-target.ts';
 import { type NodeGroup, readNodeGroups } from './node-groups.ts';
 
 export interface ClusterOptions {
@@ -181,8 +174,6 @@ const IMAGE = fields<SimulatedImage>({
   run: (value, path, findings) => typeof value === 'function' || RUN(value, path, findings),
 });
 
-const NATS_OPTIONS = fields({ ...NATS_TARGET.fields, ...PASSED_ON });
-
 function checkNodeGroups(groups: unknown, path: string): void {
   const findings = new Findings();
   readNodeGroups(groups, path, findings);
@@ -243,7 +234,6 @@ export const CLUSTER_OPTIONS = fields<ClusterOptions>({
   historyRetention: SERVE_OPTIONS.fields.historyRetention,
   limits: fields({
     ...Object.fromEntries(Object.keys(KERNEL_LIMITS).map((name) => [name, atLeast(0)])),
-    ...Object.fromEntries(Object.keys(RENAMED_LIMITS).map((name) => [name, both(hidden, atLeast(0))])),
     shards: integer(1),
     terminatedPodThreshold: integer(0),
     heartbeatMs: atLeast(1),
@@ -258,7 +248,7 @@ export const CLUSTER_OPTIONS = fields<ClusterOptions>({
 /** Returns the options, with the default of `nats`. Errors: `BAD_REQUEST`, which names the option. */
 export function checkedClusterOptions(options: ClusterOptions): ClusterOptions {
   checkArgument(CLUSTER_OPTIONS, options, 'options');
-  if (isPlainObject(options.nats)) checkArgument(NATS_OPTIONS, options.nats, 'options.nats');
+  if (isPlainObject(options.nats)) checkArgument(NATS_TARGET, options.nats, 'options.nats');
   checkNodeNames(options);
   initialRanges(options.services);
   if (options.loadBalancerPool !== undefined) poolConfig(options.loadBalancerPool);

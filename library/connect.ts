@@ -24,7 +24,7 @@ import { Replica } from './actors/replica.ts';
 import { checkClusterRuns, untilClusterAnswers } from './cluster-wait.ts';
 import { DashboardClient } from './dashboard-client.ts';
 import { type Logger, traceOf, warningHandler } from './logger.ts';
-import { NATS_TARGET, type NatsTarget, PASSED_ON, resolveTarget } from './nats-target.ts';
+import { NATS_TARGET, type NatsTarget, resolveTarget } from './nats-target.ts';
 import { PodConnection } from './pod/connection.ts';
 import { podIdentityFor } from './pod/identity.ts';
 import { applicationTracing } from './tracing.ts';
@@ -70,7 +70,6 @@ const CONNECTION = fields<ConnectOptions>({
 }).fields;
 
 const UNLISTED = {
-  ...PASSED_ON,
   nats: target(
     described(hidden, (value, path, findings) =>
       findings.invalid(path, value, 'unknown option; pass servers, context or connection directly'),

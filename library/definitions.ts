@@ -55,13 +55,11 @@ const SHARED = {
     'subscribes',
     'lifecycle',
     'keyRetention',
+    'shortKeys',
     'crd',
     'packing',
   ),
   ...unlisted('isPlain', 'isHosted', 'isTerminating', 'usage', 'streamTargets'),
-  // COMPAT(0.3.0): the deprecated fields.
-  ...unlisted('carry', 'claim', 'checkUpdate', 'checkStatus', 'checkLimits', 'checkDelete', 'plugins'),
-  ...unlisted('answer', 'absent', 'verbs', 'outline'),
 };
 
 export const ACTOR_OPTIONS = fields<kernel.ActorDefinition>({

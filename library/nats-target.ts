@@ -3,7 +3,7 @@ import { loadNatsContext, type NatsContext } from '../daemon/nats-context.ts';
 import type { NatsOptions } from '../messaging/nats/index.ts';
 import { mergeSettings, type NatsSettings, readCaFile } from '../messaging/nats/settings.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { fields, hidden, must, ofType, refuse, target, withMethods } from '../schemas/options.ts';
+import { fields, must, ofType, refuse, target, withMethods } from '../schemas/options.ts';
 
 /** How to reach NATS: by `servers`, by `context` or over an existing `connection`. */
 export interface NatsTarget extends NatsSettings {
@@ -45,17 +45,6 @@ export const NATS_TARGET = fields<NatsTarget>({
   jsApiPrefix: target(string),
   inboxPrefix: string,
 });
-
-// COMPAT(0.4.0): all but `serve` pass these on to `connectNats`, although their types omit them.
-export const PASSED_ON = {
-  signedUser: hidden,
-  tls: hidden,
-  currentCa: hidden,
-  connectTimeoutMs: hidden,
-  writeTimeoutMs: hidden,
-  system: hidden,
-  syncAlways: hidden,
-};
 
 /** Refuses the default store in production, where nobody expects state to end with the process. */
 export function checkDefaultStore(): void {

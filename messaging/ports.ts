@@ -422,8 +422,6 @@ export interface World {
   readonly trace: Trace;
   /** @internal */
   readonly onError?: ErrorHook;
-  /** @internal Runs work in the async context in which the replica was started. */
-  readonly inStartContext?: <T>(work: () => T) => T;
   /** @internal Absent if this host cannot have a user of the application account. */
   readonly connectApplication?: (request: LinkRequest) => Promise<ApplicationLink>;
   /** Absent when distributed tracing is off. */

@@ -27,8 +27,7 @@ export interface Kind<Plural extends string = string, Own = any> {
   readonly columns?: readonly Column<Own>[];
   readonly printerColumns?: readonly PrinterColumn[];
   /** Default: a subresource. `inline`: an ordinary field, written with the rest of the object. */
-  // COMPAT(0.2.0): `writable` is the same as the default.
-  readonly status?: 'none' | 'writable' | 'inline';
+  readonly status?: 'none' | 'inline';
   /** The metadata that a write of the status subresource can change. Default: labels and annotations. */
   readonly statusMetadata?: readonly ('labels' | 'annotations')[];
   /** A create keeps the status that it is given. */

@@ -95,7 +95,6 @@ import { atStepTime } from './xstate/step-time.ts';
 
 export function durableMachine(definition: DurableDefinition, host: MachineHost): MachineBehavior {
   const { kind, limits, upgrades, packing, stepper, layout, handlers } = definition;
-  const kindRules = stepper.charts.rules;
   let hasShortKeys = false;
   const rules = {
     ...DURABLE_RULES,
@@ -104,7 +103,7 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
     maxRecordBytes: () => host.world.bus.maxPayloadBytes,
     hasLongKeys() {
       // A running replica never returns to long keys.
-      hasShortKeys ||= !hasLongKeys(releasesIn(host.view, definition), kindRules);
+      hasShortKeys ||= !hasLongKeys(releasesIn(host.view, definition), definition);
       return !hasShortKeys;
     },
   };
@@ -118,7 +117,7 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
       upgrades,
       packing,
       isModifiedInPlace: true,
-      share: (record, objectBytes) => sharedFormOf(record, objectBytes, kindRules.storesWholeContext),
+      share: sharedFormOf,
       largeInputs: (record) =>
         (record.actor.machine?.actors ?? record.actor.outgoing?.calls) && largeInputsOf(record),
       heldVersion: upgrades && (() => heldVersion(releasesIn(host.view, definition), definition)),
@@ -340,7 +339,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   }
 
   started(effect: Effect, signal: AbortSignal): () => AbortSignal {
-    this.retried ??= new RetriedEffects(this.definition.stepper.charts.rules.retriedEffect === 'continued');
+    this.retried ??= new RetriedEffects();
     return this.retried.started(effect, signal);
   }
 
@@ -432,7 +431,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
       handlesFailure: (message, refusal) =>
         orElse(undefined, () => {
           const { stepper, layout } = this.definition;
-          const event = failureEvent(this, message, refusal);
+          const event = failureEvent(message, refusal);
           const record = this.observed[0]!;
           const { changed } = stepper.step(layout.stateOf(record), event, this.host.world.clock.now());
           return changed || (isOutdated(record, this.definition) ? undefined : false);

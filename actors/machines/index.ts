@@ -151,7 +151,6 @@ export { DELETE_SELF, effect } from './xstate/declared-effects.ts';
 export { handlersOf, REPLY, STREAMS, transitionTypes, WRITES } from './xstate/handlers.ts';
 export { invokesOf, isRetryMachine } from './xstate/invoke-identity.ts';
 export { fromJson, NotJsonError, readStored, refOf, showStored, toJson } from './xstate/json.ts';
-export { type KindRules, rulesOf } from './xstate/kind-rules.ts';
 export { type Layout, PLAIN_LAYOUT, SPEC_LAYOUT } from './xstate/layout.ts';
 export { type Effect, Stepper } from './xstate/step.ts';
 export { asCaller, callerOf, stepCaller } from './xstate/step-caller.ts';

@@ -30,9 +30,6 @@ export interface HostOptions {
   readonly isStoreExternal?: boolean;
   /** If true, the host serves the NATS API. Default: true. */
   readonly serveApi?: boolean;
-  // COMPAT(0.2.0): the former name of `serveApi`.
-  /** @deprecated Use `serveApi`. */
-  readonly door?: boolean;
   /**
    * These rules authorize nodes, whose messages are not served without them. Default: the built-in rules, which
    * `startHost` supplies.

@@ -90,7 +90,7 @@ export class Host extends Runtime implements MachineHost {
       isAllowed: options.isAllowed,
     };
     const apiOptions = { ...parts, nodeRules: rules, observe: options.observeRequest };
-    this.api = (options.serveApi ?? options.door) === false ? undefined : new ApiService(apiOptions);
+    this.api = options.serveApi === false ? undefined : new ApiService(apiOptions);
   }
 
   /** The plural of the user's kind that this host runs. Undefined for a host of the cluster. */

@@ -113,7 +113,6 @@ export {
 export { servedKind, unknownKind } from './registry/discovery.ts';
 export { checkHosted } from './registry/hosted-kinds.ts';
 export { Registry } from './registry/registry.ts';
-export { RENAMED_LIMITS } from './renamed.ts';
 export { withStoredParts } from './upgrades/shown-records.ts';
 export { applyDocument, asApplied } from './verbs/merge.ts';
 export { withImpliedManager } from './verbs/ownership/update.ts';

@@ -1,6 +1,5 @@
 // The limits of a host that specs and embedders can override, with their unit, default and reason.
 import { RUNTIME_LIMITS, type RuntimeLimits } from '../runtime/index.ts';
-import { type DeprecatedLimits, RENAMED_LIMITS, withCurrentNames } from './renamed.ts';
 
 export interface KernelLimits extends RuntimeLimits {
   /** A host reserves this part of a client's timeout for delivering the response. Default: 500. */
@@ -59,9 +58,9 @@ export const KERNEL_LIMITS: KernelLimits = {
   terminatedPodThreshold: 12_500,
 };
 
-export type LimitOverrides = Partial<KernelLimits> & DeprecatedLimits;
+export type LimitOverrides = Partial<KernelLimits>;
 
 /** Applies `overrides` to the default limits. */
 export function resolveLimits(overrides: LimitOverrides = {}): KernelLimits {
-  return { ...KERNEL_LIMITS, ...withCurrentNames(overrides, RENAMED_LIMITS) };
+  return { ...KERNEL_LIMITS, ...overrides };
 }

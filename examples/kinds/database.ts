@@ -40,7 +40,7 @@ const machine = setup({
   actions: { applyChildren: effect() },
 }).createMachine({
   id: 'database',
-  context: ({ input }) => input,
+  context: ({ input }) => ({ object: input.object }),
   initial: 'provisioning',
   on: { 'object.changed': '.provisioning' },
   states: {
@@ -61,6 +61,8 @@ export const Database = defineKind({
   kind: 'Database',
   shortNames: ['db'],
   spec: Spec,
+  // Clients may send no events.
+  events: t.null,
   machine,
   owns: ['StatefulSet', 'Service'],
   effects: {

@@ -18,7 +18,7 @@ const machine = setup({
   actions: { ...kernelEffects, charge: effect<{ cents: number }>() },
 }).createMachine({
   id: 'payment',
-  context: ({ input }) => input,
+  context: ({ input }) => ({ object: input.object }),
   initial: 'open',
   states: {
     open: { on: { confirm: 'charging' } },

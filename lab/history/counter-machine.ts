@@ -19,7 +19,7 @@ interface Context {
 
 const machine = setup({ types: machineTypes<Context, t.TypeOf<typeof Add>>() }).createMachine({
   id: 'counter',
-  context: ({ input }) => input,
+  context: ({ input }) => ({ object: input.object }),
   initial: 'counting',
   states: {
     counting: {

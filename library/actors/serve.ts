@@ -1,7 +1,7 @@
 // The two ways to get an app: as a replica, which runs actors, or as a web tier, which does not.
 import { withinAccount } from '../../messaging/account-needs.ts';
 import { jetStreamOf } from '../../messaging/jetstream.ts';
-import { currentContext, detached } from '../../messaging/system/detached.ts';
+import { detached } from '../../messaging/system/detached.ts';
 import { checkArgument, refuse } from '../../schemas/options.ts';
 import { createStreams } from '../cluster-streams.ts';
 import type { App } from './app.ts';
@@ -36,9 +36,8 @@ import { WebTier } from './web-tier.ts';
  */
 export async function serve(options: ServeOptions): Promise<App> {
   const checked = checkedServeOptions(options);
-  const inStartContext = currentContext();
   return open('serve', checked, (given) => {
-    const start = () => startReplica(checked, { ...given, world: { ...given.world, inStartContext } });
+    const start = () => startReplica(checked, given);
     return checked.nats === undefined ? start() : withinAccount(given.world, { ...checked, ...given }, start);
   });
 }

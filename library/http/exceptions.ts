@@ -1,6 +1,6 @@
 // Decides what a page sees of a handler's exception. An error response shows none of it (responses.ts).
-// COMPAT(0.4.0): an ask with `until` and a name in `call` gets the exception as a reply. The actor's own reply would
-// not say where the message is from, so this asks for the error, and builds that reply from it.
+// An ask with `until` and a name in `call` gets the exception as a reply, which `hideExceptions` masks. The actor's own
+// reply would not say where the message is from, so this asks for the error, and builds that reply from it.
 import type { CallResult } from '../../actors/machines/index.ts';
 import { ERRORS, hasCode } from '../../schemas/errors.ts';
 import { QUOTING_CODES } from '../actors/handlers/errors.ts';

@@ -128,8 +128,7 @@ export class SnapshotChannel implements Channel, Follower {
     const texts = this.#queue.length === 0 && this.#newProgress();
     if (!texts) return taken;
     const update: ProgressUpdate = { texts, hasSnapshot: snapshot && true };
-    // COMPAT(0.4.0): its pages take `data` for a snapshot, unless it is the first line.
-    return [`data: ${JSON.stringify(update)}\nevent: progress\n\n`, ...taken];
+    return [`event: progress\ndata: ${JSON.stringify(update)}\n\n`, ...taken];
   }
 
   #newProgress(): ProgressUpdate['texts'] | undefined {

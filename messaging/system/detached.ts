@@ -19,16 +19,6 @@ export function emptyResource(): AsyncResource {
 const EMPTY = emptyResource();
 
 export function detached<T>(work: () => T): T {
-  return runIn(EMPTY, work);
-}
-
-/** Returns a function that runs work in the async context of this call. */
-export function currentContext(): typeof detached {
-  const context = new AsyncResource('troupe');
-  return (work) => runIn(context, work);
-}
-
-function runIn<T>(context: AsyncResource, work: () => T): T {
   // `enterWith` changes the current resource, so each call gets its own.
-  return context.runInAsyncScope(() => new AsyncResource('troupe').runInAsyncScope(work));
+  return EMPTY.runInAsyncScope(() => new AsyncResource('troupe').runInAsyncScope(work));
 }

@@ -125,7 +125,7 @@ export function releaseAnnotation(checked: CheckedRelease): string {
  * COMPAT(0.5.0): that release computes another idempotency key for work that has a short one, and would repeat it. So a
  * kind that it has registered keeps its long keys, until a release with the option `shortKeys` starts.
  */
-export function hasLongKeys({ checked }: Releases, own: { readonly shortKeys: boolean }): boolean {
+export function hasLongKeys({ checked }: Releases, own: { readonly shortKeys?: boolean }): boolean {
   return !own.shortKeys && checked?.derived !== undefined && !checked.shortKeys;
 }
 

@@ -43,8 +43,6 @@ async function readsFields(client: Client, state: ClusterState, base: ActorDefin
     ],
     subresources: { resize: { update: (before, body) => ({ ...before, spec: body.spec }) } },
   });
-  const subresources: Extract<ActorDefinition['subresources'], ReadonlyMap<string, unknown>> = new Map();
-  subresources.get('resize')?.update({ apiVersion: 'v1', kind: 'A', metadata: { name: 'a' } }, {}).spec.size;
 }
 
 void readsFields;

@@ -4,6 +4,7 @@
 // records its delivery. The invocation still runs, and finds its call stored, as it does after a crash. So whatever is
 // left out here, such as a refusal, a timeout or a full outbox, takes that longer way.
 
+import { withValues } from '../../../schemas/custom/tagged-values.ts';
 import { type ActorRecord, type Decision, type Ref, UPGRADE } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
 import type { NewCall } from '../definition/outbox-protocol.ts';
@@ -82,7 +83,7 @@ export function resultOfAsk(
   const type = `xstate.done.actor.${record.actor.machine!.actors![from]!.id}`;
   return {
     type,
-    [REPORT]: { type: 'done', from, value: definition.stepper.charts.rules.received(value), id },
+    [REPORT]: { type: 'done', from, value: withValues(value), id },
   };
 }
 

@@ -3,6 +3,7 @@
 
 import type { AnyEventObject } from 'xstate';
 import type { ActorId } from '../../../messaging/identity.ts';
+import { withValues } from '../../../schemas/custom/tagged-values.ts';
 import { busyError, fromStatus, hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { timestamp } from '../../../schemas/time.ts';
@@ -268,7 +269,7 @@ export function decideProgress(turn: DurableTurn, step: (outcome: DurableTurn) =
   if (built) return withProgress({ ...storing(before), effects: [{ type: SEND, params: { built } }] });
   if (failed && !failed.isUnhandled && !callOf(failed.message) && mayStep) {
     try {
-      const decision = stepWith(failureEvent(turn, failed.message, failed.refusal), { type: 'result', uid });
+      const decision = stepWith(failureEvent(failed.message, failed.refusal), { type: 'result', uid });
       if (decision.record) return withProgress(decision);
     } catch (error) {
       // The machine cannot take an event now, and the progress is repeated.
@@ -308,15 +309,11 @@ function lateFailures(turn: DurableTurn, before: ActorRecord, { uid, updates }: 
   );
 }
 
-export function failureEvent(
-  { definition }: Pick<DurableTurn, 'definition'>,
-  failed: OutboxMessage,
-  refusal: Status,
-): AnyEventObject {
+export function failureEvent(failed: OutboxMessage, refusal: Status): AnyEventObject {
   const { code, message } = fromStatus(refusal);
   const what =
     'to' in failed
-      ? { to: receiverOf(failed.to), event: definition.stepper.charts.rules.received(failed.event) }
+      ? { to: receiverOf(failed.to), event: withValues(failed.event) }
       : { subject: failed.subject, data: failed.data };
   return { type: OUTBOX_FAILED, ...what, code, message };
 }

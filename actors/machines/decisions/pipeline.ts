@@ -194,7 +194,7 @@ function decideByOrigin(turn: DurableTurn): Decision {
   try {
     switch (origin.type) {
       case 'timer':
-        return asTimerStep(decideTimer(turn, before, origin.deadline), definition.stepper.charts.rules);
+        return asTimerStep(decideTimer(turn, before, origin.deadline));
       case 'observation':
         if (event.digest && event.digest === before.actor.observed) return noChange();
         return decideEvent(turn, before, event);

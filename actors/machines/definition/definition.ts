@@ -39,12 +39,6 @@ export interface EventDetails {
   readonly message: string;
 }
 
-// COMPAT(0.2.0): the former name of `callerRetries`.
-interface DeprecatedRequestOptions {
-  /** @deprecated Use `callerRetries`. */
-  readonly isPatient?: boolean;
-}
-
 /** The services available to an effect. Effects must be idempotent and leave decisions to the machine. */
 export interface EffectScope<Own = KubeObject> {
   /** Aborted when this host stops. For an entry effect of a user's kind, also when its state is left. */
@@ -71,7 +65,7 @@ export interface EffectScope<Own = KubeObject> {
     node: string,
     verb: string,
     body: unknown,
-    options?: Pick<Sender, 'withinMs' | 'callerRetries'> & DeprecatedRequestOptions,
+    options?: Pick<Sender, 'withinMs' | 'callerRetries'>,
   ): Promise<unknown>;
   /** @internal The machine's context in its stored form. */
   readonly storedContext?: unknown;
@@ -85,9 +79,6 @@ export interface EffectScope<Own = KubeObject> {
   readonly readLog?: (log: object, query: LogQuery) => Promise<LogRange>;
   /** Records a Kubernetes Event about this object. */
   recordEvent(details: EventDetails): void;
-  // COMPAT(0.2.0): the former name of `recordEvent`.
-  /** @deprecated Use `recordEvent`. */
-  note(details: EventDetails): void;
 }
 
 /** Performs one effect. Its result is sent back to the actor as an event. */
@@ -130,6 +121,8 @@ export interface ControllerDefinition<Own = KubeObject> extends CommonDefinition
 interface DurableFields {
   /** @internal The `requestIds` of a user's kind. */
   readonly keyRetention?: KeyRetention;
+  /** @internal */
+  readonly shortKeys?: boolean;
   /** @internal */
   readonly layout: Layout;
   /** Runs the machine of a user's kind, which may use all of xstate. */

@@ -36,7 +36,7 @@ export function invocationLimitsOf(
   charts: Charts,
   refuse: (text: string) => Error,
 ): InvocationLimits {
-  const { concurrency = {}, crashLimit = charts.rules.crashLimit } = options;
+  const { concurrency = {}, crashLimit = 2 } = options;
   const limits = typeof concurrency === 'object' ? concurrency : { total: concurrency };
   const { total, actors: given, releaseWhileWaiting = false } = limits;
   const actors = new Map(Object.entries(given ?? {}));

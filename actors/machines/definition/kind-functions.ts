@@ -17,7 +17,6 @@ interface KindFunctions extends LifecycleOptions<never> {
   readonly machine: AnyStateMachine;
   readonly spec?: unknown;
   readonly status?: unknown;
-  readonly compatibility?: string;
 }
 
 const BUILT_IN = new Set(
@@ -50,14 +49,15 @@ function contextArguments({ machine: { config }, spec }: KindFunctions) {
 }
 
 function derivedDigest(options: KindFunctions, release: string): string {
-  const { machine, spec, status, expireAfter, schedules, compatibility } = options;
+  const { machine, spec, status, expireAfter, schedules } = options;
   const dependsOnEnd = expireAfter?.final !== undefined || schedules !== undefined;
   const types = nodesOf(machine.root).flatMap(({ path, type, parent }) =>
     dependsOnEnd && (type === 'final' || parent?.type === 'parallel') ? [[path, type]] : [],
   );
   const text = (_: string, value: unknown) =>
     typeof value !== 'function' ? value : isSelfContained(String(value)) ? String(value) : release;
-  const parts = [status, expireAfter, schedules, types, spec !== undefined, compatibility === '0.3'];
+  // The last part is constant. Without it, each published digest would change, and a deploy would read all actors.
+  const parts = [status, expireAfter, schedules, types, spec !== undefined, false];
   return sha256(JSON.stringify(parts, text)).slice(0, 12);
 }
 

@@ -99,7 +99,7 @@ export class EffectRunner {
     signal: AbortSignal | undefined,
     call: () => Promise<T>,
   ): Promise<T> {
-    const result = runUserCode(this.hooks!, span, call);
+    const result = runUserCode(span, call);
     if (signal?.aborted !== false) return result;
     const allowMove = this.host.departures.begin(this.actor.id);
     const end = () => {
@@ -186,13 +186,7 @@ export class EffectRunner {
       },
       askNode: (node, verb, body, how) => {
         host.messageLog?.add('request', key, `node/${node}`, verb);
-        const callerRetries = how?.callerRetries ?? how?.isPatient;
-        return host.router.askNode(node, verb, body, {
-          epoch: host.nodeEpoch(node),
-          ...sender,
-          ...how,
-          callerRetries,
-        });
+        return host.router.askNode(node, verb, body, { epoch: host.nodeEpoch(node), ...sender, ...how });
       },
       storedContext: record.actor.context,
       callActor: this.hooks?.callsOf(record, effect, traceparent),
@@ -200,7 +194,6 @@ export class EffectRunner {
       handlerMessages: this.hooks && ((run) => this.hooks!.handlerMessages({ ...run, traceparent })),
       readLog: this.hooks && ((log, query) => this.hooks!.readLog(record, log, query)),
       recordEvent,
-      note: recordEvent,
     };
   }
 }

@@ -6,8 +6,6 @@
 
 import type { Decision } from '../../runtime/index.ts';
 import { textIfJson } from '../xstate/json.ts';
-import type { KindRules } from '../xstate/kind-rules.ts';
-import { localEffect } from '../xstate/protocol.ts';
 import type { Effect } from '../xstate/step.ts';
 
 /** Child machines that end after a timer leave their entries behind. The oldest are dropped. */
@@ -23,26 +21,17 @@ interface Attempts {
 }
 
 /** Marks the entry effects and exits of a step that a timer caused. */
-export function asTimerStep(decision: Decision, { retriedEffect }: KindRules): Decision {
-  if (retriedEffect === 'dropped') return decision;
-  const keepsRunning = retriedEffect === 'continued';
-  const effects = decision.effects.map((effect: Effect, index, all: readonly Effect[]): TimedEffect => {
-    const { state, exits } = effect;
-    if (state === undefined && exits === undefined) return effect;
-    const isKept = keepsRunning && exits !== undefined && all.slice(index).some((one) => one.state === exits);
-    return { ...effect, ...(isKept && localEffect(() => {})), isByTimer: true };
-  });
+export function asTimerStep(decision: Decision): Decision {
+  const effects = decision.effects.map(
+    (effect: Effect): TimedEffect =>
+      effect.state === undefined && effect.exits === undefined ? effect : { ...effect, isByTimer: true },
+  );
   return effects.length > 0 ? { ...decision, effects } : decision;
 }
 
 export class RetriedEffects {
   /** By state and by the type of the effect. */
   private readonly states = new Map<string, Map<string, Attempts>>();
-  private readonly ignoresParams: boolean;
-
-  constructor(ignoresParams: boolean) {
-    this.ignoresParams = ignoresParams;
-  }
 
   exited({ exits, isByTimer }: TimedEffect): void {
     if (exits !== undefined && !isByTimer) this.states.delete(exits);
@@ -53,7 +42,7 @@ export class RetriedEffects {
     const effects = this.states.get(state!) ?? new Map<string, Attempts>();
     this.states.set(state!, effects);
     if (this.states.size > MAX_STATES) this.states.delete(this.states.keys().next().value!);
-    const params = this.ignoresParams ? '' : textIfJson([given]);
+    const params = textIfJson([given]);
     const earlier = effects.get(slot);
     const isRetry = isByTimer && params !== undefined && earlier?.params === params;
     const attempts = isRetry ? Object.assign(earlier, { signal }) : { params, signal };

@@ -18,11 +18,8 @@ const MAX_CAUSES = 3;
 
 export type CodeSource = Omit<ErrorSource, 'kind' | 'namespace' | 'id'>;
 
-export function runUserCode<T>({ host, definition }: DurableOwner, span: Span | undefined, work: () => T): T {
-  const traced = span?.run ? () => span.run!(work) : work;
-  if (!definition.stepper.charts.rules.keepsAsyncContext) return detached(traced);
-  // Only `serve` leaves the context of its caller.
-  return host.world.inStartContext ? host.world.inStartContext(traced) : traced();
+export function runUserCode<T>(span: Span | undefined, work: () => T): T {
+  return detached(span?.run ? () => span.run!(work) : work);
 }
 
 /** Any value can be thrown, also one that cannot be converted to a string. */
@@ -78,7 +75,7 @@ export function reportError(owner: DurableOwner, error: unknown, source: CodeSou
     message: shortMessageOf(error),
     stack: stackOf(error),
   };
-  runUserCode(owner, span, () => owner.host.world.trace.log('warn', failureTitle(source), fields));
+  runUserCode(span, () => owner.host.world.trace.log('warn', failureTitle(source), fields));
   callErrorHook(owner, error, source, span);
 }
 
@@ -89,7 +86,7 @@ export function callErrorHook(owner: DurableOwner, error: unknown, source: CodeS
   if (!onError) return;
   const { name, namespace } = owner.actor.id;
   const actor = { kind: owner.definition.kind.kind, namespace, id: idOf({ metadata: { name } }) };
-  runUserCode(owner, span, async () => onError(error, { ...actor, ...source })).catch((thrown: unknown) =>
+  runUserCode(span, async () => onError(error, { ...actor, ...source })).catch((thrown: unknown) =>
     trace.log('warn', 'onError failed', { message: shortMessageOf(thrown), stack: stackOf(thrown) }),
   );
 }

@@ -27,15 +27,10 @@ const MAX_RESULTS_AGE = 400;
 type Request = Pick<ActorMessage, 'event' | 'options'>;
 
 /** True if the sender of the message waits for the end of a handler or a mutation. */
-export function awaitsHandler(
-  { handlers, stepper }: DurableDefinition,
-  { event, options }: Request,
-): boolean {
+export function awaitsHandler({ handlers }: DurableDefinition, { event, options }: Request): boolean {
   if (!options?.mustHandle || !handlers!.names.has(event.type)) return false;
   const isMutation = handlers!.mutations.has(event.type);
   if (options.until) return isMutation || ![options.until].flat().includes(RUNNING);
-  // The `call` of another handler has this mark, and always needs the result.
-  if (stepper.charts.rules.answersAtStart && event.call !== 0 && !isMutation) return false;
   return options.wants === undefined || options.wants === 'reply';
 }
 
@@ -152,7 +147,7 @@ export function lostResult(): ActorReply {
   };
 }
 
-// COMPAT(0.4.0): a caller with `until` and `call` gets an exception as a reply, unless its event has `throws`.
+// COMPAT(0.11.0): its clients with `until` and `call` expect an exception as a reply, unless their event has `throws`.
 export function withErrorAsResult(reply: ActorReply, event: object): ActorReply {
   const { call, throws } = event as { readonly call?: unknown; readonly throws?: unknown };
   if (reply.ok || typeof call !== 'string' || throws) return reply;

@@ -296,7 +296,7 @@ export class Invocations implements StepRuntime {
     try {
       // No step has produced a record that was loaded, and work must not start if its result could not be applied.
       if (isRestart) this.read().snapshotOf(ROOT);
-      runUserCode(this.owner, run.span, () => actor.start());
+      runUserCode(run.span, () => actor.start());
     } catch (error) {
       run.span?.fail(error);
       recordException(run.span, error);
@@ -371,7 +371,7 @@ export class Invocations implements StepRuntime {
 
   forward(ref: Ref, event: AnyEventObject): void {
     const run = this.runs.get(ref);
-    if (!run?.earlyEvents) runUserCode(this.owner, run?.span, () => run?.actor?.send(event));
+    if (!run?.earlyEvents) runUserCode(run?.span, () => run?.actor?.send(event));
     else if (run.earlyEvents.length < MAX_EARLY_EVENTS) run.earlyEvents.push(event);
     else
       this.warn('EventFailed', `${event.type}: ${run.id} has not started, and too many events wait for it`);
@@ -388,7 +388,7 @@ export class Invocations implements StepRuntime {
     const { simulateAction } = this.host.world;
     try {
       const simulated = simulateAction?.({ name, object: this.current.record.object, run: action });
-      Promise.resolve(simulated ?? runUserCode(this.owner, undefined, action)).catch(onError);
+      Promise.resolve(simulated ?? runUserCode(undefined, action)).catch(onError);
     } catch (error) {
       onError(error);
     }

@@ -1,7 +1,7 @@
 // The calls that one effect or invocation makes to other actors through its actor's outbox.
 
 import { isReply } from '../../../messaging/envelope.ts';
-import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
+import { taggedJson, withValues } from '../../../schemas/custom/tagged-values.ts';
 import type { ActorRecord, EventMessage } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import type { CallActor } from '../definition/outbox-protocol.ts';
@@ -19,13 +19,12 @@ export function callName({ to, event }: EventMessage): string {
 }
 
 export function callsOf(
-  { actor: { id }, host, definition }: DurableOwner,
+  { actor: { id }, host }: DurableOwner,
   outbox: Outbox,
   record: ActorRecord,
   effect: Effect | undefined,
   traceparent?: string,
 ): CallActor {
-  const { rules } = definition.stepper.charts;
   const stored = runOfEffect(record, effect?.slot);
   let run = stored && outbox.startRun(stored);
   const counts = new Map<string, number>();
@@ -51,6 +50,6 @@ export function callsOf(
       isQuery: note?.isQuery,
       label: index === 0 && !note?.isQuery ? labels?.next(given) : undefined,
     });
-    return isReply(response) ? rules.received(response.value) : response;
+    return isReply(response) ? withValues(response.value) : response;
   };
 }

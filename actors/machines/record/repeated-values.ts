@@ -24,17 +24,13 @@ type Reference = SharedForm['shared'][number];
 type Path = Reference[0];
 
 /** Undefined if the record repeats no large value, and names no page. */
-export function sharedFormOf(
-  { object, actor }: ActorRecord,
-  objectBytes: number,
-  keepsContext = false,
-): SharedForm | undefined {
+export function sharedFormOf({ object, actor }: ActorRecord, objectBytes: number): SharedForm | undefined {
   const isSmall =
     objectBytes < SHARING_LIMITS.minBytes && !(actor.machine?.actors && isLarge(actor.machine.actors));
   if (isSmall && !('inputs' in actor)) return undefined;
   const sharing = new Sharing();
   for (const part of ['status', 'spec'] as const) sharing.offer(object[part], ['object', part]);
-  const context = keepsContext ? actor.context : sharing.without(actor.context, ['actor', 'context']);
+  const context = sharing.without(actor.context, ['actor', 'context']);
   let { machine } = actor;
   if (machine?.actors) sharing.offer(actor.context, ['actor', 'context']);
   for (const [ref, child] of Object.entries(machine?.actors ?? {})) {

@@ -14,7 +14,6 @@ import {
 import type { Ref, StoredMachine } from '../../runtime/index.ts';
 import { ROOT } from '../record/stored-machine.ts';
 import { type ActionInternals, type Implementations, isMachine } from './internals.ts';
-import type { KindRules } from './kind-rules.ts';
 
 /** The maximum number of transitions for one event. A machine that exceeds it is assumed to loop. */
 const MAX_MICROSTEPS = 10_000;
@@ -46,13 +45,11 @@ export class Charts {
   readonly effects: ReadonlySet<string>;
   /** True if an action without an implementation is a missing effect. Otherwise it is skipped, as in xstate. */
   readonly isStrict: boolean;
-  readonly rules: KindRules;
   /** @internal Lets a simulation measure coverage. It also sees steps that are not committed. */
   onMicrostep: ((id: string | undefined, microstep: Microstep) => void) | undefined;
   private readonly byGiven = new Map<AnyStateMachine, Chart>();
 
-  constructor(machine: AnyStateMachine, effects: readonly string[], hasObject: boolean, rules: KindRules) {
-    this.rules = rules;
+  constructor(machine: AnyStateMachine, effects: readonly string[], hasObject: boolean) {
     this.isStrict = hasObject || effects.length > 0;
     this.effects = new Set(effects);
     this.root = this.of(machine);

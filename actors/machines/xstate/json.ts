@@ -58,19 +58,6 @@ function unescaped({ [TAG]: tag, fields }: Fields, convert: (value: unknown) => 
   return tag === 'object' && fields ? mapFields(fields, (inner) => convert(inner)) : undefined;
 }
 
-// COMPAT(0.2.0): that release stored NaN as null and a class instance as its fields, and its kinds rely on it.
-/** Replaces the values that JSON changes by what it makes of them. Those that have a tag are kept. */
-export function asJsonWould(value: unknown, ancestors: readonly unknown[] = []): unknown {
-  if (typeof value === 'number') return Number.isFinite(value) ? value : null;
-  if (typeof value !== 'object' || value === null || ancestors.includes(value)) return value;
-  const convert = (inner: unknown) => asJsonWould(inner, [...ancestors, value]);
-  if (Array.isArray(value)) return Array.from(value, (item) => convert(item) ?? null);
-  const isInstance = Object.prototype.toString.call(value) === '[object Object]';
-  if (!isInstance || refOf(value) !== undefined || isError(value)) return value;
-  const { toJSON } = value as { toJSON?: unknown };
-  return typeof toJSON === 'function' ? convert(toJSON.call(value)) : mapFields(value, convert);
-}
-
 /** Like {@link toJson}, but undefined for a value that cannot be stored. */
 export function toJsonIfPossible(value: unknown, onRef: (ref: Ref) => void): unknown {
   try {

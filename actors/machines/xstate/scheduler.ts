@@ -10,7 +10,6 @@ const PREFIX = 'xstate.timer.';
 
 export interface SchedulerOptions {
   readonly stored: Readonly<Record<string, StoredTimer>> | undefined;
-  readonly hasObject: boolean;
   nextNumber(): number;
   actorOf(ref: Ref): XActor | undefined;
 }
@@ -38,7 +37,7 @@ export class Scheduler {
     if (!Number.isFinite(delayMs)) throw new Error(`the delay of "${event.type}" is ${delayMs}`);
     const from = refOf(source)!;
     const to = refOf(target) ?? { address: JSON.parse(JSON.stringify(target)) };
-    if (from === ROOT && to === ROOT && id === event.type && this.needsNoPayload(event)) {
+    if (from === ROOT && to === ROOT && id === event.type && event.type.startsWith('xstate.after.')) {
       this.arm.set(id, delayMs);
       return;
     }
@@ -80,12 +79,6 @@ export class Scheduler {
       return [deadline, compact({ ...timer, event: encode(timer.event, path) })];
     });
     return Object.fromEntries(stored);
-  }
-
-  private needsNoPayload(event: AnyEventObject): boolean {
-    if (event.type.startsWith('xstate.after.')) return true;
-    // COMPAT(0.2.0): a timer that is named like its event replaces an earlier one, and gets the time at which it fires.
-    return this.options.hasObject && Object.keys(event).every((key) => key === 'type' || key === 'at');
   }
 
   private find(from: Ref, id: string | undefined): string | undefined {

@@ -210,7 +210,7 @@ export class MachineStepper implements MachineSteps {
   }
 
   private storeWithObject({ object, ...own }: MachineContext, writer: SnapshotWriter): object {
-    const encoded = writer.encode(this.charts.rules.storedContext(own), 'context') as object;
+    const encoded = writer.encode(own, 'context') as object;
     return Object.assign(encoded, { object: copyJson(object, 'context.object') });
   }
 }

@@ -80,7 +80,7 @@ export class System {
   }
 
   private beginStep(stored: StoredMachine | undefined, nowMs: number | undefined): void {
-    const { charts, hasObject } = this.options;
+    const { charts } = this.options;
     this.microsteps = [];
     this.hasActed = this.hasMoved = false;
     this.events = 0;
@@ -91,7 +91,7 @@ export class System {
     this.names = undefined;
     this.actions = new Actions(charts.effects, charts.isStrict);
     const nextNumber = () => ++this.sequence;
-    this.scheduler = new Scheduler({ stored: stored?.timers, hasObject, nextNumber, actorOf: this.actorOf });
+    this.scheduler = new Scheduler({ stored: stored?.timers, nextNumber, actorOf: this.actorOf });
   }
 
   get root(): Member {

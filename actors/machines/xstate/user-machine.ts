@@ -1,12 +1,10 @@
 // Prepares a user's machine for the kernel, and reports the mistakes that can be found before it runs.
 
 import { type AnyStateMachine, type AnyStateNode, createMachine, type UnknownMachineConfig } from 'xstate';
-import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { actionsOf, type Chart, Charts, nameOf, nodesOf } from './charts.ts';
 import { effect, isEffect, losableEffect } from './declared-effects.ts';
 import type { ActionInternals, Implementations } from './internals.ts';
-import type { KindRules } from './kind-rules.ts';
 import type { MachineSteps } from './protocol.ts';
 import { MachineStepper } from './stepper.ts';
 
@@ -15,30 +13,25 @@ export function prepareMachine(
   kind: string,
   given: AnyStateMachine,
   effects: readonly string[],
-  spec: object | undefined,
-  rules: KindRules,
+  hasSpec: boolean,
 ): { machine: AnyStateMachine; stepper: MachineSteps } {
   if (!given?.config) throw new TroupeError('INVALID', `${kind}: machine must be an xstate 5 machine`);
-  const charts = new Charts(spec ? withObject(given, spec) : given, effects, spec !== undefined, rules);
+  const charts = new Charts(hasSpec ? withObject(given) : given, effects, hasSpec);
   const problems = charts.all.flatMap((chart) =>
     nodesOf(chart.machine.root).flatMap((node) =>
       problemsIn(node, chart, charts).map((text) => `state ${node.id}: ${text}`),
     ),
   );
   if (problems.length > 0) throw new TroupeError('INVALID', `${kind}: ${[...new Set(problems)].join('\n')}`);
-  return { machine: charts.root.machine, stepper: new MachineStepper(charts, spec !== undefined) };
+  return { machine: charts.root.machine, stepper: new MachineStepper(charts, hasSpec) };
 }
 
 /** The machine's input is the spec with the `object`. */
-function withObject({ config, implementations }: AnyStateMachine, spec: object): AnyStateMachine {
+function withObject({ config, implementations }: AnyStateMachine): AnyStateMachine {
   const { context: given } = config;
   const context = (args: { readonly input: { readonly object: { readonly spec?: object } } }) => {
     const { object } = args.input;
     const input = { ...object.spec, object };
-    // COMPAT(0.2.0): machines with an io-ts spec spread their input into the context, and expect only `object`.
-    if (!isStandardSchema(spec))
-      for (const field of Object.keys(input))
-        Object.defineProperty(input, field, { enumerable: field === 'object' });
     return {
       ...(typeof given === 'function' ? given({ ...args, input } as Parameters<typeof given>[0]) : given),
       object,

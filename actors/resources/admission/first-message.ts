@@ -65,7 +65,7 @@ export async function admitFirstMessage(
 
 /** A query creates an actor that follows other objects, or starts with an effect or an invocation. */
 function mustExist(definition: ActorDefinition, object: KubeObject): boolean {
-  if (definition.observe || definition.stepper?.charts.rules.queryCreatesActor) return true;
+  if (definition.observe) return true;
   try {
     const { stepper, layout } = asDurable(definition);
     return !stepper.start(layout.inputOf(object)).settled;

@@ -9,22 +9,9 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject, UntypedObject } from '../../../schemas/object.ts';
 import type { MachineDefinition } from '../../machines/index.ts';
-import type {
-  ActorRecord,
-  ActorResponse,
-  Router,
-  Runtime,
-  Sender,
-  View,
-  ViewEntry,
-} from '../../runtime/index.ts';
+import type { ActorResponse, Router, Runtime, Sender, View, ViewEntry } from '../../runtime/index.ts';
 import type { KernelLimits } from '../limits.ts';
 import type { Admission } from './admission.ts';
-import type {
-  DeprecatedAdmission,
-  DeprecatedSubresources,
-  DeprecatedWriteHooks,
-} from './deprecated-hooks.ts';
 import type { Observe } from './observation.ts';
 import type { Owns, Watch } from './watch.ts';
 
@@ -95,18 +82,8 @@ export interface ActionSubresource {
 
 export type Subresource<Own = KubeObject> = WriteSubresource<Own> | ActionSubresource;
 
-// COMPAT(0.2.0): the former hooks, which the registry converts.
-interface DeprecatedHooks<Own> extends DeprecatedWriteHooks<Own> {
-  /** @deprecated Use `reply`. */
-  readonly answer?: ActorDefinition['reply'];
-  /** @deprecated Use `replyIfMissing`. */
-  readonly absent?: ActorDefinition['replyIfMissing'];
-  /** @deprecated Use `subresources: { name: { perform } }`. */
-  readonly verbs?: Readonly<Record<string, KindVerb>>;
-}
-
 /** `Own` is the type of the objects that the hooks receive. The kernel holds every kind with the default. */
-export interface ActorDefinition<Own = KubeObject> extends MachineDefinition<Own>, DeprecatedHooks<Own> {
+export interface ActorDefinition<Own = KubeObject> extends MachineDefinition<Own> {
   /** An actor controls objects of these kinds, and reconciles when one of them changes. Default: none. */
   readonly owns?: readonly Owns[];
   /** An actor also reconciles when one of these other objects changes. Default: none. */
@@ -128,9 +105,9 @@ export interface ActorDefinition<Own = KubeObject> extends MachineDefinition<Own
     readonly ownConditions?: readonly string[];
   };
   /** These hooks change or deny a write, in the turn of the actor that is written. Default: none. */
-  readonly admission?: Admission<Own> | readonly Admission[] | DeprecatedAdmission;
+  readonly admission?: Admission<Own> | readonly Admission[];
   /** Each entry defines a subresource. By default there are only `status` and `scale`, if the schema has them. */
-  readonly subresources?: Readonly<Record<string, Subresource<Own>>> | DeprecatedSubresources;
+  readonly subresources?: Readonly<Record<string, Subresource<Own>>>;
   /** @internal Serves the verb `usage`. An empty name selects what a list with these options would return. */
   readonly usage?: (host: VerbHost, id: ActorId, options: Record<string, unknown>) => Promise<ActorResponse>;
   /** @internal By stream verb, such as `logs`: selects the node that serves it. Errors: `BAD_REQUEST`. */
@@ -148,17 +125,12 @@ export interface ActorDefinition<Own = KubeObject> extends MachineDefinition<Own
   readonly crd?: UntypedObject;
   /** Its CustomResourceDefinition is being deleted, so no object may be created. */
   readonly isTerminating?: boolean;
-  // COMPAT(0.3.0): selected the fields that other hosts decoded.
-  /** @deprecated Ignored. */
-  readonly outline?: (record: ActorRecord) => ActorRecord | undefined;
 }
 
-/** The admission hooks of a definition from the registry, which has converted the deprecated forms. */
 export function admissionOf({ admission = [] }: ActorDefinition): readonly Admission[] {
-  return [admission as Admission | readonly Admission[]].flat();
+  return [admission].flat();
 }
 
-/** The subresources of a definition from the registry. */
 export function subresourcesOf({ subresources = {} }: ActorDefinition): ReadonlyMap<string, Subresource> {
   return new Map(Object.entries(subresources));
 }

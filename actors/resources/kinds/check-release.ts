@@ -79,23 +79,8 @@ export async function checkRelease(
       `${definition.kind.kind}: this release needs an upgrade:\n${problems.join('\n')}`,
     );
   if (replica && isHosted) await checkMethods(definition, replica, releases, host);
-  if (last && !definition.stepper.charts.rules.isChosen) warnOfFormerBehaviour(definition.kind.kind, last);
   const annotations = { ...crd.metadata.annotations, [CHECKED_RELEASE]: releaseAnnotation(own) };
   return { ...crd, metadata: { ...crd.metadata, annotations } };
-}
-
-// COMPAT(0.4.0): it writes no `derived`, and 0.3.0 no `releases` either. A start writes both, so it warns once.
-function warnOfFormerBehaviour(kind: string, { derived, releases }: CheckedRelease): void {
-  if (derived) return;
-  const [release, differences] = releases?.length
-    ? ['0.4', 'a plain ask of a handler, the async context and the stored `actor.context`']
-    : ['0.3', 'dates in events, queries, `at`, NaN and retries'];
-  process.emitWarning(
-    `${kind} was registered by Troupe ${release}.0, which treated ${differences} differently. ` +
-      `Set the kind's option compatibility: '${release}' to keep that, or '0.5'. ` +
-      `See docs/upgrading.md#keep-the-behaviour-of-${release.replace('.', '')}.`,
-    { code: 'TROUPE_COMPATIBILITY' },
-  );
 }
 
 async function passesSamples(

@@ -43,7 +43,7 @@ export type Unstamped<Event> = Event extends unknown ? Omit<Event, 'at'> : never
 export interface MachineTypes<Context extends { readonly object: unknown }, Event> {
   readonly context: Context;
   readonly events: MachineEvent<Event>;
-  /** The initial context is built from the input: `context: ({ input }) => ({ ...input, attempts: 0 })`. */
+  /** The initial context is built from the input: `context: ({ input }) => ({ object: input.object, attempts: 0 })`. */
   readonly input: Pick<Context, 'object'>;
   readonly tags: 'settled';
 }

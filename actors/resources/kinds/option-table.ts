@@ -121,6 +121,5 @@ export const KIND_OPTIONS = fields<Options>({
     (isPlainObject(value) ? CONCURRENCY : limit)(value, ...at),
   ),
   crashLimit: limit,
-  compatibility: oneOf('0.3', '0.4', '0.5'),
   shortKeys: ofType('boolean'),
 });

@@ -74,7 +74,7 @@ export function publishedRelease(
   const outline = charts.all.map((chart) => outlineOf(charts, chart));
   const schedules = scheduleEvents(definition);
   const derived = derivedAlike(definition, last?.version === version ? last : undefined);
-  const shortKeys = hasLongKeys({ checked: last, started }, charts.rules) ? undefined : true;
+  const shortKeys = hasLongKeys({ checked: last, started }, definition) ? undefined : true;
   const fields = publishedFields(definition, last);
   if (latest?.id === id)
     return {

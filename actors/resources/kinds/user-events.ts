@@ -3,47 +3,34 @@
 import type { Mixed } from 'io-ts';
 import type { AnyEventObject } from 'xstate';
 import { isStandardSchema, parseOrThrow } from '../../../schemas/custom/standard-schema.ts';
-import { plainJson } from '../../../schemas/custom/tagged-values.ts';
-import { orElse, TroupeError } from '../../../schemas/errors.ts';
+import { plainJson, withValues } from '../../../schemas/custom/tagged-values.ts';
+import { orElse } from '../../../schemas/errors.ts';
 import { isOrdinary } from '../../../schemas/json.ts';
 import { decodeOrThrow } from '../../../schemas/or-throw.ts';
-import { isPresenceEvent, type KindRules } from '../../machines/index.ts';
+import { isPresenceEvent } from '../../machines/index.ts';
 import type { Options } from './user-options.ts';
 
 type Decode = (value: unknown) => AnyEventObject;
 
 /** Returns the function that validates an event from a client, an actor or a stream. It throws `BAD_REQUEST`. */
-export function eventDecoderFor(options: Options, rules: KindRules): Decode {
+export function eventDecoderFor(options: Options): Decode {
   if (!options.spec && !options.events)
-    return (json) => (isOrdinary(json) ? json : rules.received(json)) as AnyEventObject;
+    return (json) => (isOrdinary(json) ? json : withValues(json)) as AnyEventObject;
   const decode = codecOf(options);
   return (json) => {
     // The decision refuses it unless Troupe has sent it.
     if (options.presence && isPresenceEvent(options, (json as AnyEventObject)?.type))
       return json as AnyEventObject;
-    const [given, event] = decodeValues(json, rules, decode);
-    return rules.stampsEvents && event.at !== undefined && !declaresTime(given, decode)
+    const [given, event] = decodeValues(json, decode);
+    return options.spec && event.at !== undefined && !declaresTime(given, decode)
       ? withoutTime(event)
       : event;
   };
 }
 
-export function resultDecoderFor(
-  options: Options,
-  rules: KindRules,
-): (result: AnyEventObject) => AnyEventObject {
-  if (!rules.stampsResults) return (result) => result;
-  const decode = codecOf(options);
-  return (result) => (result.at === undefined || declaresTime(result, decode) ? result : withoutTime(result));
-}
-
 /** Returns the value that the codec accepted, and its output. */
-function decodeValues(
-  json: unknown,
-  rules: KindRules,
-  decode: Decode,
-): [given: AnyEventObject, event: AnyEventObject] {
-  const given = rules.received(json as AnyEventObject);
+function decodeValues(json: unknown, decode: Decode): [given: AnyEventObject, event: AnyEventObject] {
+  const given = withValues(json as AnyEventObject);
   try {
     return [given, decode(given)];
   } catch (error) {
@@ -72,17 +59,9 @@ function withoutTime({ at: _sent, ...event }: AnyEventObject): AnyEventObject {
   return event;
 }
 
-function codecOf({ kind, spec, events }: Options): Decode {
-  const named = `${/^[AEIOU]/.test(kind) ? 'an' : 'a'} ${kind}`;
-  const what = `an event for ${named}`;
+function codecOf({ kind, events }: Options): Decode {
+  const what = `an event for ${/^[AEIOU]/.test(kind) ? 'an' : 'a'} ${kind}`;
   if (isStandardSchema(events)) return (value) => parseOrThrow(events, value, what) as AnyEventObject;
   if (events) return (value) => decodeOrThrow(events as Mixed, value, what);
-  if (!spec || isStandardSchema(spec)) return (value) => value as AnyEventObject;
-  // COMPAT(0.2.0): such a kind relies on clients being unable to send it the results of its effects.
-  return () => {
-    throw new TroupeError(
-      'BAD_REQUEST',
-      `${named} accepts only the verbs of the API: its kind has no \`events\``,
-    );
-  };
+  return (value) => value as AnyEventObject;
 }

@@ -4,7 +4,7 @@ import type { AnyEventObject } from 'xstate';
 import { WORK_NOTES, watchingKey } from '../../../messaging/simulated-invocation.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
-import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
+import { plainJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import { findKind } from '../../../schemas/kind-table.ts';
@@ -21,7 +21,6 @@ import {
   describes,
   type HandlersDefinition,
   invocationLimitsOf,
-  type KindRules,
   keepingValues,
   type Layout,
   lifecycleOf,
@@ -32,7 +31,6 @@ import {
   readStored,
   releaseDigest,
   resultOf,
-  rulesOf,
   SPEC_LAYOUT,
   showStored,
 } from '../../machines/index.ts';
@@ -42,7 +40,7 @@ import { KIND_OPTIONS } from './option-table.ts';
 import { announcedRelease } from './published-release.ts';
 import { keyRetentionOf } from './request-ids.ts';
 import { scalePathsOf, userAdmission, userSubresources } from './user-admission.ts';
-import { eventDecoderFor, resultDecoderFor } from './user-events.ts';
+import { eventDecoderFor } from './user-events.ts';
 import type { Options, RelatedKind, UserObject } from './user-options.ts';
 import { crdFor, schemaFor } from './user-schema.ts';
 import { observeRelated, type UserScope, userScope } from './user-scope.ts';
@@ -59,7 +57,6 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
   const { kind, spec, events, upgrades, limits, [HANDLERS]: handlers } = options;
   const refuse = (text: string) => new TroupeError('INVALID', `${kind}: ${text}`);
   const resolve = (related: RelatedKind) => relatedKindOf(related, refuse);
-  const rules = rulesOf(options, spec);
   const owns = (options.owns ?? []).map(resolve);
   const watches = (options.watches ?? []).map((watch): SelectorWatch | ReferenceWatch => {
     if ('references' in watch) return { ...watch, kind: resolve(watch.kind) } as ReferenceWatch;
@@ -70,15 +67,14 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
     };
   });
   const effects = Object.entries((options.effects ?? {}) as Record<string, UserEffect>).map(
-    ([name, run]) => [name, wrapUserEffect(name, run, owns, resultDecoderFor(options, rules))] as const,
+    ([name, run]) => [name, wrapUserEffect(name, run, owns)] as const,
   );
   const crd = crdFor(options, scalePathsOf(options.scale, refuse));
   const prepared = prepareMachine(
     kind,
     options.machine,
     effects.map(([name]) => name),
-    spec,
-    rules,
+    spec !== undefined,
   );
   const layout = spec ? SPEC_LAYOUT : PLAIN_LAYOUT;
   const lifecycle = lifecycleOf(options as Parameters<typeof lifecycleOf>[0], refuse);
@@ -92,16 +88,17 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
     announced: announcedRelease(options, crd, prepared.stepper.charts, release),
     layout,
     isPlain: !spec,
-    decodeEvent: eventDecoderFor(options, rules),
-    initialSpec: initialSpecFor(options, refuse),
+    decodeEvent: eventDecoderFor(options),
+    initialSpec: initialSpecFor(options),
     lifecycle,
     invocations: invocationLimitsOf(options, prepared.stepper.charts, refuse),
     // The commit has stored the deletion as a timer, so nothing is left to do.
     effects: { [DELETE_SELF]: async () => undefined, ...Object.fromEntries(effects) },
-    status: statusFor(options, layout, rules),
+    status: statusFor(options, layout),
     ...publicPartsOf(options, refuse),
     presence: presenceOf(options, refuse),
     handlers,
+    shortKeys: options.shortKeys,
     log: options.log,
     eventCodec: events,
     subscribes: checkedSubscriptions(options.subscribes, refuse),
@@ -169,37 +166,28 @@ function publicPartsOf(options: Options, refuse: (text: string) => Error) {
   return { publicContext: publicContext as ActorDefinition['publicContext'], publicLog, publicProgress };
 }
 
-function statusFor({ spec, status }: Options, layout: Layout, rules: KindRules): ActorDefinition['status'] {
+function statusFor({ spec, status }: Options, layout: Layout): ActorDefinition['status'] {
   return ({ value, context, object, machine }) => {
     const result = resultOf(machine);
     if (!status)
       return showStored({ phase: value, ...(!spec && { context }), ...result }) as Record<string, unknown>;
     const state = { id: idOf(object), value, context: layout.readContext(context), object: object as Own };
-    return rules.storedStatus(status({ ...state, ...readStored(result) }));
+    return plainJson(status({ ...state, ...readStored(result) }));
   };
 }
 
-function initialSpecFor(
-  { spec, events, createOnMessage = !spec }: Options,
-  refuse: (text: string) => Error,
-): ActorDefinition['initialSpec'] {
+function initialSpecFor({ spec, createOnMessage = !spec }: Options): ActorDefinition['initialSpec'] {
   if (createOnMessage === false) return undefined;
-  if (spec && !events && !isStandardSchema(spec)) throw refuse('createOnMessage needs `events`');
   if (createOnMessage === true) return () => ({});
   return ({ name }) => createOnMessage({ id: idOf({ metadata: { name } }) });
 }
 
 /** Wraps a user's effect. A failure also records an Event, so that `describe` shows why the actor is stuck. */
-function wrapUserEffect(
-  name: string,
-  run: UserEffect,
-  owns: readonly Kind[],
-  decode: (result: AnyEventObject) => AnyEventObject,
-): PerformEffect {
+function wrapUserEffect(name: string, run: UserEffect, owns: readonly Kind[]): PerformEffect {
   return async (params, scope) => {
     try {
       const result = await run(params, watchingKey(userScope(scope, owns), 'uid', WORK_NOTES.get(scope)));
-      if (result === undefined || typeof result?.type === 'string') return result && decode(result);
+      if (result === undefined || typeof result?.type === 'string') return result;
       throw new TypeError('an effect must return an event with a type, or nothing');
     } catch (error) {
       if (scope.signal.aborted) throw error;

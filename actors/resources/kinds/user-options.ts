@@ -76,9 +76,6 @@ export type EventOfMachine<M extends AnyStateMachine> = string extends EventFrom
     ? WithoutTime<Exclude<EventFromLogic<M>, Pick<KernelEvent, 'type'>>>
     : Exclude<EventFromLogic<M>, { readonly type: 'outbox.failed' }>;
 
-/** The events that a kind without `events` accepts. */
-export type DefaultEvent<Spec, M extends AnyStateMachine> = Spec extends t.Mixed ? never : EventOfMachine<M>;
-
 /** How a machine has ended. */
 type Result<M extends AnyStateMachine> = {
   /** The machine's `output`, once it is in a final state. */
@@ -159,7 +156,7 @@ export interface UserKindOptions<
   readonly spec?: Spec;
   /**
    * This schema validates the events that clients and other actors send. It need not list the results of effects. By
-   * default any event is accepted, except that a kind whose `spec` is an io-ts codec accepts none.
+   * default any event is accepted.
    */
   // biome-ignore lint/suspicious/noExplicitAny: `Event` is inferred from the encoded type, whatever the decoded one is.
   readonly events?: t.Type<any, Event, unknown> | StandardSchema<Event, unknown>;
@@ -224,11 +221,6 @@ export interface UserKindOptions<
    * retry it. Default: 30 days.
    */
   readonly deadLetterRetention?: number | string;
-  /**
-   * Where releases of Troupe behave differently, the kind gets the behaviour of this one, so that code written for it
-   * keeps working. Default: `'0.5'`.
-   */
-  readonly compatibility?: '0.3' | '0.4' | '0.5';
   /**
    * Idempotency keys have at most 40 characters. But a kind that Troupe 0.5.0 has run keeps that release's longer keys,
    * so that going back to it repeats no work under another key. Set this to true once you will not go back, and the

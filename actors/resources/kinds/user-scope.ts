@@ -17,8 +17,7 @@ import type { ReferenceWatch, SelectorWatch } from '../definition/watch.ts';
 import { createObject, deleteObject, type Write, writeObjects } from '../reconcile/writes.ts';
 
 /** The second argument of an effect. An effect can run more than once, so `uid` is a good idempotency key. */
-export interface UserScope<Own>
-  extends Pick<EffectScope, 'signal' | 'uid' | 'fence' | 'recordEvent' | 'note'> {
+export interface UserScope<Own> extends Pick<EffectScope, 'signal' | 'uid' | 'fence' | 'recordEvent'> {
   /** The actor's ID. */
   readonly id: string;
   /** The object as committed by the step that requested the effect. */
@@ -74,7 +73,6 @@ export function userScope(scope: EffectScope, owns: readonly Kind[]): UserScope<
     uid,
     fence,
     recordEvent,
-    note: recordEvent,
     async apply(...children) {
       for (const { key, type, body, options } of (children as KubeObject[]).map(writeFor)) {
         const { metadata } = (await scope.ask(idOfKey(key), { type, body }, { options })) as KubeObject;

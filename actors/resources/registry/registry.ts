@@ -7,7 +7,6 @@ import type { Runtime } from '../../runtime/index.ts';
 import { admissionChain, type PipelineHost } from '../admission/chain.ts';
 import type { Admission, Operation } from '../definition/admission.ts';
 import type { ActorDefinition, VerbHost } from '../definition/definition.ts';
-import { withCurrentHooks } from './convert-hooks.ts';
 
 export class Registry {
   /** The first kind whose objects are namespaces. Without one, a namespace needs no object. */
@@ -52,7 +51,7 @@ export class Registry {
       throw new TroupeError('CONFLICT', `the kinds ${other} and ${kind} both have the plural "${plural}"`);
     }
     if (definition.kind.isNamespace) this.namespaceKind ??= definition.kind;
-    this.definitions.set(plural, withCurrentHooks(definition));
+    this.definitions.set(plural, definition);
     this.chains.clear();
     for (const listener of this.listeners) listener(plural);
   }

@@ -41,7 +41,7 @@ export class ReplicaMail {
   constructor({ world, cluster, name }: { world: World; cluster: string; name: string }) {
     this.bus = world.bus;
     this.prefix = `${subjectsOf(cluster).root}.mail`;
-    // COMPAT(0.6.0): it draws no address in virtual time, and a seed must give the same UIDs and jitter.
+    // COMPAT(0.11.0): it draws no address in virtual time, and a seed must give the same UIDs and jitter.
     const random = world.isSimulated ? world.random.fork('address') : world.random;
     this.address = addressOf(`${name} ${random.uuid()}`);
     this.directory = new ShardDirectory(world, cluster);

@@ -30,7 +30,6 @@ import type {
   MutationScope,
   MutationsOf,
   None,
-  OptionFunction,
   OwnCalls,
   QueryContext,
   QueryScope,
@@ -60,7 +59,6 @@ const SHARED = [
   'upgrades',
   'subscribes',
   'publicProgress',
-  'compatibility',
   'shortKeys',
 ] as const;
 type Shared = (typeof SHARED)[number];
@@ -119,16 +117,7 @@ export interface CommonOptions<
     NoInfer<Synchronous<Mutations>>;
   /** These synchronous functions read the committed state, so they do not wait for a running handler. Default: none. */
   readonly queries?: Queries &
-    Readonly<
-      Record<
-        string,
-        OptionFunction<
-          NoInfer<Names | MutationNames>,
-          QueryScope<NoInfer<State>>,
-          QueryContext<NoInfer<State>>
-        >
-      >
-    > &
+    Readonly<Record<string, (context: QueryScope<NoInfer<State>>, input: never) => unknown>> &
     Validated<QueryScope<NoInfer<State>>, NoInfer<Inputs>>;
   /** Each Standard Schema checks the input of the function with the same name. By default, no input is checked. */
   readonly inputs?: Inputs;
@@ -223,13 +212,12 @@ export interface HandlersOptions<
     Readonly<
       Record<
         string,
-        OptionFunction<
-          NoInfer<Names | MutationNames>,
-          HandlerScope<NoInfer<State>, NoInfer<Entry>> &
+        (
+          context: HandlerScope<NoInfer<State>, NoInfer<Entry>> &
             Refusing &
             Timing<NoInfer<OwnCalls<Names | MutationNames, Inputs>>>,
-          HandlerScope<NoInfer<State>, NoInfer<Entry>>
-        >
+          input: never,
+        ) => unknown
       >
     > &
     Validated<

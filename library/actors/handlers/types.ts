@@ -168,18 +168,6 @@ export type QueryScope<State> = QueryContext<State> &
   Pick<HandlerContext<State>, 'caller'>;
 export type QueryFunction<State> = (context: QueryScope<State>, input: never) => unknown;
 
-/**
- * A handler or query of the options, which gets `Scope`. In a type that a program has written out, `Names` is empty.
- * COMPAT(0.5.0): such a program may read the function back, and call it with the `Former` scope. A function's body sees
- * the constraint of `Side`, and a call gets its default, which selects both scopes.
- */
-export type OptionFunction<Names, Scope, Former> = [Names] extends [never]
-  ? <Side extends string = 'call'>(
-      context: Side extends unknown ? Scope | (string extends Side ? never : Former) : never,
-      input: never,
-    ) => unknown
-  : (context: Scope, input: never) => unknown;
-
 /** No function has the type that this gives to one with a promise as its result. */
 export type Synchronous<Functions> = {
   readonly [Name in keyof Functions]: 0 extends 1 & ResultOf<Functions[Name]>

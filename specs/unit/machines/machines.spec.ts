@@ -74,7 +74,7 @@ test("an event's own `at` is kept, and an ordinary machine's events gain no visi
   expect((await status()).context.at).toBe('home');
 });
 
-test('with a spec, events have `at`, and the input has the spec without adding it to the context', async () => {
+test('with a spec, events have `at`, and the input has the spec', async () => {
   const machine = createMachine({
     context: ({ input }: any) => ({ size: 0, ...input, twice: 2 * input.size }),
     on: { go: { actions: keep } },
@@ -84,7 +84,7 @@ test('with a spec, events have `at`, and the input has the spec without adding i
   const kind = await MachineHost.of(machine, options, { size: 4 });
   const at = kind.host.clock.now();
   await kind.send({ type: 'go' });
-  expect(await kind.status()).toEqual({ size: 0, twice: 8, event: { type: 'go', at }, at });
+  expect(await kind.status()).toEqual({ size: 4, twice: 8, event: { type: 'go', at }, at });
   await kind.send({ type: 'go', at: 'home' });
   expect((await kind.status()).at).toBeGreaterThan(at);
 });

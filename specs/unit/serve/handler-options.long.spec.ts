@@ -155,14 +155,8 @@ const CHECKS: Record<string, () => Promise<unknown>> = {
     await app.advance('1s');
     expect([starts, await Tab.of(app, 'd').add()]).toEqual([2, 1]);
   }),
-  compatibility: served({ compatibility: '0.3' }, async ({ tab, actor }) => {
-    await tab.count();
-    expect((await actor.get()).status.state).toEqual({ count: 0 });
-    expect(await actor.ask({ type: 'add' })).toEqual({ output: 1 });
-  }),
   // It differs from the default only in a store that 0.5.0 has run.
-  shortKeys: async () =>
-    expect(asDurable(define({ shortKeys: true })).stepper.charts.rules.shortKeys).toBe(true),
+  shortKeys: async () => expect(asDurable(define({ shortKeys: true })).shortKeys).toBe(true),
   async limits() {
     const Tab = define({ limits: { mailbox: 1 } });
     const { world, run } = await startKinds(Tab);

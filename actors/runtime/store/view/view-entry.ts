@@ -48,12 +48,6 @@ export class ViewEntry<T = AnyObject> {
     return this.decoded as ActorRecord<T>;
   }
 
-  // COMPAT(0.3.0): was a part of the record.
-  /** @deprecated Use `record`. */
-  get outline(): ActorRecord<T> {
-    return this.record;
-  }
-
   /** The revision of the object's last change. */
   get objectRevision(): number {
     this.knownObjectRevision ||= this.record.actor.objectRevision ?? this.revision;

@@ -187,6 +187,7 @@ test.each<[object, RegExp]>([
 
 test.each<[object, string]>([
   [{ own: [] }, 'unknown option "own"'],
+  [{ compatibility: '0.5' }, 'unknown option "compatibility"'],
   [{ owns: ['Nothing'] }, '"Nothing" is no built-in kind'],
   [{ group: 'nodots' }, 'should be a domain with at least one dot'],
   [{ spec: {} }, 'must be io-ts codecs'],

@@ -1,6 +1,6 @@
 // Edits of a user's machine between two releases: each either works on the stored actors, or refuses the start.
 import fc from 'fast-check';
-import { assign, createMachine, fromPromise } from 'xstate';
+import { assign, cancel, createMachine, fromPromise } from 'xstate';
 import { decodeRecord, encodeRecord } from '../../../../actors/runtime/index.ts';
 import { defineKind, renameStates } from '../../../../index.ts';
 import { startKinds } from '../../../support/user-kinds.ts';
@@ -91,6 +91,19 @@ describe.each(['this release', '0.2.0'])('an actor stored by %s', (storedBy) => 
     await deploy(release(nested({ invoke: { src: fromPromise(async () => {}), onDone: '#done' } })));
     expect((await status()).phase).toBe('done');
   });
+});
+
+test.each([
+  ['fires once', [], 1],
+  ['can be cancelled', ['stop'], 0],
+])('a timer that is stored under the name of its event %s', async (_, events, n) => {
+  const kind = release({ context: { n: 0 }, on: { count, stop: { actions: cancel('count') } } });
+  const { world, send, deploy, status, asOldRecord } = await start(kind);
+  await asOldRecord({ deadlines: { count: world.clock.now() + 60_000 } });
+  await deploy(kind);
+  for (const type of events) await send(type);
+  await world.clock.advance(180_000);
+  expect((await status()).context).toEqual({ n });
 });
 
 test('an actor that 0.2.0 quarantined runs again, with its timers', async () => {

@@ -1,53 +1,6 @@
-// A kind's `compatibility`, and crashes that must not stop a machine.
+// Crashes that must not stop a machine.
 import { createMachine, fromCallback, fromPromise } from 'xstate';
 import { defineKind, startCluster, withRetry } from '../../../index.ts';
-import { CHECKED_RELEASE } from '../../../schemas/custom/definition.ts';
-import { DIFFERENCES, resultOf } from '../../support/former-behaviour.ts';
-import { MachineHost } from '../../support/machine-host.ts';
-
-test.each(DIFFERENCES)("$title is as in 0.3.0 only with compatibility '0.3'", async (difference) => {
-  expect(await resultOf(difference, { compatibility: '0.3' })).toEqual(difference.former);
-  expect(await resultOf(difference, {})).toEqual(difference.current);
-});
-
-test("compatibility '0.4' has none of these behaviours, and an unknown value is refused", async () => {
-  expect(await resultOf(DIFFERENCES[0]!, { compatibility: '0.4' })).toBe(DIFFERENCES[0]!.current);
-  await expect(resultOf(DIFFERENCES[0]!, { compatibility: 0.3 })).rejects.toThrow(
-    /compatibility.*0\.3.*0\.4/,
-  );
-});
-
-test.each([
-  [undefined, 1],
-  ['0.3', 0],
-  ['0.4', 0],
-] as const)(
-  'with compatibility %s, two starts of a kind of 0.3.0 warn %d times',
-  async (compatibility, count) => {
-    const warn = jest
-      .spyOn(process, 'emitWarning')
-      .mockImplementation(() => {})
-      .mockClear();
-    const host = await MachineHost.start(
-      defineKind({ kind: 'Cart', machine: createMachine({}), compatibility }),
-    );
-    const crd = host.api.resource('customresourcedefinitions').ref('carts.actors.troupe.dev');
-    const { digest, version, states } = JSON.parse(
-      (await host.run(crd.get())).metadata.annotations![CHECKED_RELEASE]!,
-    );
-    await host.run(host.service.stop());
-    await host.run(
-      crd.patch({
-        metadata: { annotations: { [CHECKED_RELEASE]: JSON.stringify({ digest, version, states }) } },
-      }),
-    );
-    await host.serve();
-    await host.serve();
-    expect(warn.mock.calls.map(([text]) => text)).toEqual(
-      Array(count).fill(expect.stringMatching(/^Cart .*compatibility: '0.3'/)),
-    );
-  },
-);
 
 describe('after repeated crashes, an invocation whose error would stop its machine', () => {
   let starts = 0;

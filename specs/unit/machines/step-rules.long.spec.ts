@@ -1,6 +1,6 @@
-// What the kinds of earlier releases rely on: the time of the step, NaN, slow effects, and queries that start an actor.
+// The rules that hold with any `spec`: the time of the step, NaN, slow effects, and queries that start an actor.
 import * as t from 'io-ts';
-import { assign, createMachine, fromPromise } from 'xstate';
+import { assign, cancel, createMachine, fromPromise, raise } from 'xstate';
 import { defineKind } from '../../../index.ts';
 import { MachineHost } from '../../support/machine-host.ts';
 
@@ -33,18 +33,47 @@ test('with a spec, `at` is the time of the step unless the event declares it', a
     return found;
   };
   const all = t.union([events, t.type({ type: t.literal('work') })]);
-  expect(await times({ spec, events: all }, ['bid', 'read', 'work'])).toEqual(['step', 1, 'step']);
+  expect(await times({ spec, events: all }, ['bid', 'read', 'work'])).toEqual(['step', 1, 1]);
   expect(await times({ spec: anything }, ['bid', 'work'])).toEqual(['step', 1]);
   expect(await times({}, ['bid'])).toEqual([1]);
 });
 
-test('the context of a kind with an io-ts spec stores NaN and class instances as JSON does', async () => {
+describe.each([
+  ['io-ts', spec],
+  ['a Standard Schema', anything],
+])('with a spec from %s', (_, spec) => {
   class Money {
     cents = 5;
   }
-  const context = () => ({ mean: Number.NaN, list: [undefined], price: new Money(), since: new Date(0) });
-  const kind = await MachineHost.of(createMachine({ context }), { spec, status });
-  expect(await kind.status()).toEqual({ phase: {}, ...JSON.parse(JSON.stringify(context())) });
+
+  test.each([
+    ['NaN', Number.NaN],
+    ['a Money', new Money()],
+  ])('any event is accepted, and %s in the context fails the step', async (what, value) => {
+    const on = { set: { actions: assign({ value: () => value }) } };
+    const kind = await MachineHost.of(createMachine({ context: {}, on }), { spec, status });
+    await expect(kind.send({ type: 'set' })).rejects.toMatchObject({
+      code: 'STEP_FAILED',
+      message: expect.stringContaining(`context.value is ${what}`),
+    });
+  });
+
+  describe('a timer that is named like its event', () => {
+    const later = raise({ type: 'tick' }, { id: 'tick', delay: 1_000 });
+    const tick = { actions: assign({ ticks: ({ context }: any) => context.ticks + 1 }) };
+    const on = { tick, again: { actions: later }, instead: { actions: [cancel('tick'), later] } };
+
+    test.each([
+      ['again', 2],
+      ['instead', 1],
+    ])('fires as in xstate after %s', async (type, ticks) => {
+      const machine = createMachine({ context: { ticks: 0 }, entry: later, on } as any);
+      const kind = await MachineHost.of(machine, { spec, status });
+      await kind.send({ type });
+      await kind.host.clock.advance(2_000);
+      expect((await kind.status()).ticks).toBe(ticks);
+    });
+  });
 });
 
 describe('an entry effect that takes 1.2 s, and is retried after 1 s', () => {
@@ -89,14 +118,13 @@ describe('an entry effect that takes 1.2 s, and is retried after 1 s', () => {
     expect([await phaseAfter(1_300), signals.length]).toEqual(['shipped', 2]);
   });
 
-  test('keeps its signal in a kind with an io-ts spec, whatever its parameters', async () => {
-    let attempt = 0;
-    const { signals, phaseAfter } = await ship(direct, { spec, events: t.any }, () => ++attempt);
+  test.each([{}, { spec }])('is aborted by the retry', async (options) => {
+    const { signals, phaseAfter } = await ship(direct, options);
     expect([await phaseAfter(1_000), signals.map(({ aborted }) => aborted)]).toEqual([
       'shipping',
-      [false, false],
+      [true, false],
     ]);
-    expect([await phaseAfter(200), signals.map(({ aborted }) => aborted)]).toEqual(['shipped', [true, true]]);
+    expect(await phaseAfter(200)).toBe('shipped');
   });
 
   test('is ignored after an event has re-entered its state, or if the retry has other parameters', async () => {

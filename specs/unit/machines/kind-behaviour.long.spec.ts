@@ -1,14 +1,12 @@
-// Programs whose results differ between 0.3.0 and later releases. They use only what 0.3.0 exports, and each `former`
-// is what that release returns.
+// What a machine gets of values, times, queries and slow effects, on a running cluster.
 import * as t from 'io-ts';
 import { actorOf, askActor, defineKind, startCluster } from 'troupe';
 import { assign, createMachine, fromCallback, sendTo } from 'xstate';
 import { z } from 'zod';
 
-interface Difference {
+interface Sample {
   readonly title: string;
-  readonly former: unknown;
-  readonly current: unknown;
+  readonly expected: unknown;
   readonly chart: object;
   readonly options?: object;
   run(actor: any, cluster: any): Promise<unknown>;
@@ -52,36 +50,34 @@ const slowEffect = {
     },
   },
   run: after('5s', 'phase'),
-  former: 'shipping',
-  current: 'shipped',
+  expected: 'shipped',
 };
 const ship = () => clock.sleep(1_200).then(() => ({ type: 'shipped' }));
-const asText = { former: 'string', current: 'object' };
+const asDate = { expected: 'object' };
 
-export const DIFFERENCES: Difference[] = [
+const SAMPLES: Sample[] = [
   {
     title: 'a Date in an event',
-    ...asText,
+    ...asDate,
     chart: { on: { set: typeOfDue } },
     run: (actor) => actor.ask({ type: 'set', due }),
   },
   {
     title: 'a Date in an event with a codec',
-    ...asText,
+    ...asDate,
     chart: { on: { set: typeOfDue } },
     options: withCodec,
     run: (actor) => actor.ask({ type: 'set', due }),
   },
   {
     title: 'bytes in an event',
-    former: { type: 'Buffer', data: [7] },
-    current: { 0: 7 },
+    expected: { 0: 7 },
     chart: { on: { set: keep(({ bytes }) => ({ ...bytes })) } },
     run: (actor) => actor.ask({ type: 'set', bytes: Buffer.from([7]) }),
   },
   {
     title: 'a Date in the reply to askActor',
-    ...asText,
+    ...asDate,
     chart: {
       invoke: {
         src: askActor(Calendar),
@@ -94,7 +90,7 @@ export const DIFFERENCES: Difference[] = [
   },
   {
     title: 'a Date in the reply to an effect',
-    ...asText,
+    ...asDate,
     chart: { ...runningOnGo('look'), on: { found: typeOfDue } },
     options: {
       effects: {
@@ -108,7 +104,7 @@ export const DIFFERENCES: Difference[] = [
   },
   {
     title: 'a Date in a message that failed',
-    ...asText,
+    ...asDate,
     chart: {
       on: {
         go: { actions: sendTo(actorOf(Calendar, 'a'), { type: 'unknown', due }) },
@@ -119,8 +115,7 @@ export const DIFFERENCES: Difference[] = [
   },
   {
     title: 'a query to a missing actor',
-    former: 'over',
-    current: 'trial',
+    expected: 'trial',
     chart: { initial: 'trial', states: { trial: { after: { 1000: 'over' } }, over: {} } },
     async run(actor, cluster) {
       await actor.ask({ type: 'phase' });
@@ -130,32 +125,28 @@ export const DIFFERENCES: Difference[] = [
   },
   {
     title: "an event's own `at`",
-    former: 'string',
-    current: 'number',
+    expected: 'number',
     chart: { on: { set: keep(({ at }) => typeof at) } },
     options: { spec: z.object({}), createOnMessage: true },
     run: (actor) => actor.ask({ type: 'set', at: 'noon' }),
   },
   {
     title: "the `at` of an effect's result",
-    former: 'string',
-    current: 'number',
+    expected: 'string',
     chart: { ...runningOnGo('work'), on: { worked: keep(({ at }) => typeof at) } },
     options: { ...withCodec, effects: { work: async () => ({ type: 'worked', at: 'noon' }) } },
     run: after('1s', 'get'),
   },
   {
     title: 'NaN in the context',
-    former: 'STEP_FAILED',
-    current: null,
+    expected: 'STEP_FAILED',
     chart: { on: { set: keep(() => Number.NaN) } },
     options: withCodec,
     run: (actor) => actor.ask({ type: 'set' }),
   },
   {
     title: 'NaN in the status',
-    former: 'STEP_FAILED',
-    current: 0,
+    expected: 0,
     chart: { context: { kept: 1 }, on: { set: keep(() => 0) } },
     options: { status: ({ context }: any) => ({ mean: 0 / context.kept }) },
     run: (actor) => actor.ask({ type: 'set' }),
@@ -164,8 +155,7 @@ export const DIFFERENCES: Difference[] = [
   { title: 'such an effect with an io-ts spec', ...slowEffect, options: { ...withCodec, effects: { ship } } },
   {
     title: 'crashes during an invocation with onError',
-    former: 'listening',
-    current: 'failed',
+    expected: 'failed',
     chart: {
       initial: 'listening',
       states: {
@@ -185,12 +175,16 @@ export const DIFFERENCES: Difference[] = [
 ];
 
 /** Resolves to the result of the program, or to the code of its error. */
-export async function resultOf({ chart, options, run }: Difference, chosen: object): Promise<unknown> {
+async function resultOf({ chart, options, run }: Sample): Promise<unknown> {
   const machine = createMachine({ context: {}, ...chart });
-  const Sample: any = defineKind({ kind: 'Sample', machine, replies, ...options, ...chosen } as any);
-  const cluster = await startCluster({ definitions: [Sample, Calendar], time: 'virtual', nodes: 0 });
+  const Kind: any = defineKind({ kind: 'Sample', machine, replies, ...options } as any);
+  const cluster = await startCluster({ definitions: [Kind, Calendar], time: 'virtual', nodes: 0 });
   clock = cluster.clock;
-  return run(cluster.actor(Sample, 'a'), cluster)
+  return run(cluster.actor(Kind, 'a'), cluster)
     .catch((error) => error.code ?? error)
     .finally(() => cluster.close());
 }
+
+test.each(SAMPLES)('$title gives $expected', async (sample) => {
+  expect(await resultOf(sample)).toEqual(sample.expected);
+});
