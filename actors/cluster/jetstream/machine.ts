@@ -17,7 +17,11 @@ const Report = t.intersection([
     /** Chosen once, so that the stream is not created again in an account that appears later. */
     account: t.keyof({ Application: null, Cluster: null }),
     /** The last spec that JetStream accepted, and the fields that it set. */
-    applied: t.type({ generation: t.number, fields: t.array(t.string) }),
+    applied: t.intersection([
+      t.type({ generation: t.number, fields: t.array(t.string) }),
+      // Of a consumer whose spec has `opt_start_seq`.
+      t.partial({ startSequence: t.number }),
+    ]),
     state: t.record(t.string, t.number),
     /** The last sequence that was read, and its time. Unlike `state`, it outlasts a failed reading. */
     position: t.intersection([t.type({ sequence: t.number }), t.partial({ at: t.number })]),

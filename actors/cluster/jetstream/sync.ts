@@ -123,7 +123,10 @@ class Session {
     if (info && this.target.consumer) info = await this.rewindIfAsked(info);
     const description = object.spec!.description ?? this.keptDescription(info);
     const marked = withOwner(description, { cluster, key: this.key });
-    const start = info && this.isOwn(info) ? keptStart(info.config) : undefined;
+    const startSequence = this.target.config.opt_start_seq as number | undefined;
+    const isStartEdited =
+      this.applied?.startSequence !== undefined && this.applied.startSequence !== startSequence;
+    const start = info && this.isOwn(info) && !isStartEdited ? keptStart(info.config) : undefined;
     const wanted = { ...this.target.config, ...start, description: marked };
     const config = merged({ ...this.target, config: wanted }, info?.config, this.applied?.fields);
     await this.checkReach(config);
@@ -137,7 +140,8 @@ class Session {
       info = await this.saveReplicated(config, before);
       this.position ??= positionOf(info);
       this.recordChange(before);
-      this.applied = { generation: this.generation, fields: Object.keys(this.target.config) };
+      const fields = Object.keys(this.target.config);
+      this.applied = { generation: this.generation, fields, ...(startSequence && { startSequence }) };
       this.state = stateOf(info);
     }
     if (this.target.consumer) await this.checkForHalts(info);
