@@ -45,10 +45,14 @@ const UNWRAPPED = {
 
 const OVER_HTTP = {
   hasKeysByType: true,
-  translate: (outcome: Seen) =>
-    outcome.code && !['CONFLICT', 'BAD_REQUEST'].includes(outcome.code)
-      ? { ...outcome, text: expect.not.stringContaining(SECRET) }
-      : outcome,
+  translate(outcome: Seen) {
+    const hidden = expect.not.stringContaining(SECRET);
+    if (outcome.result?.error)
+      return { result: { ...outcome.result, error: { name: 'Error', message: hidden } } };
+    return outcome.code && !['CONFLICT', 'BAD_REQUEST'].includes(outcome.code)
+      ? { ...outcome, text: hidden }
+      : outcome;
+  },
 };
 
 async function overNats({ nats }: Round, call: Call): Promise<Seen> {

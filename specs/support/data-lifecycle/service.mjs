@@ -65,7 +65,8 @@ const Payer = defineHandlers({ kind: 'Payer', state: {}, handlers: { pay: async 
 const Till = defineHandlers({
   kind: 'Till',
   state: { count: 0 },
-  requestIds: { retention: '24h' },
+  // A repeat then shows that the exception is still stored.
+  requestIds: { retention: '24h', rerunFailed: false },
   handlers: {
     async add({ state }, ms) {
       if (ms < 0) throw new Error(`refused at ${state.count}`);
