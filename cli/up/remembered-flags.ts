@@ -3,9 +3,9 @@
 // default.
 import { type Command, Option } from 'commander';
 import type { ClusterPlan } from '../../daemon/state/state-directory.ts';
+import { legacyFlags } from '../../migrations/state-directory/flags.ts';
 import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { legacyFlags } from './legacy-flags.ts';
 
 export type SavedFlags = NonNullable<ClusterPlan['flags']>;
 

@@ -19,6 +19,7 @@ import {
 import { HOST_SYSTEM_PERMISSIONS, type Member, permissionsOf } from '../../messaging/permissions.ts';
 import type { Bucket, World } from '../../messaging/ports.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
+import { keepAccountsCurrent } from '../../migrations/state-directory/accounts.ts';
 import { sameJson } from '../../schemas/json.ts';
 import type { Context } from '../context.ts';
 import { readMembership, serverUrls } from '../members/list.ts';
@@ -29,7 +30,6 @@ import { readAuthority } from '../nats-server/trust-files.ts';
 import { KeyHolder } from '../rotation/key-holder.ts';
 import { readPlan, statePaths } from '../state/state-directory.ts';
 import { publishRestoredRevocations } from '../store/restored-revocations.ts';
-import { keepAccountsCurrent } from './account-keeper.ts';
 import { publicConnection, readSigningKey, startApplicationSigning } from './application-signing.ts';
 import { keepServingObjectPurges } from './object-purges.ts';
 
