@@ -6,6 +6,7 @@ import { isLocalStoreFolder } from '../messaging/nats-server/local-directory.ts'
 import type { Clock, Trace } from '../messaging/ports.ts';
 import { poll } from '../messaging/retry.ts';
 import { systemClock } from '../messaging/system/index.ts';
+import { tryLock } from '../messaging/system/socket-lock.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { type NatsServer, serverPaths, startNatsServer } from './nats-server/index.ts';
 import { isServing } from './nats-server/nats-server.ts';
@@ -15,7 +16,6 @@ import {
   inUseError,
   lockDirectory,
   lockName,
-  tryLock,
 } from './state/directory-lock.ts';
 import { isSameFile, lastServerDirectory } from './state/former-path.ts';
 import { keepRunning, UNEXPECTED_EXIT } from './supervision/restart-loop.ts';

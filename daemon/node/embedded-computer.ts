@@ -7,6 +7,7 @@ import { type RealNode, type RealNodeOptions, startRealNode } from '../../driver
 import { removeRealNode } from '../../drivers/computer/real-removal.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
 import { packageFile } from '../../messaging/system/index.ts';
+import { tryLock, type Unlock } from '../../messaging/system/socket-lock.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { chooseSnapshotter } from '../checks/disk-checks.ts';
 import { preflight } from '../checks/preflight.ts';
@@ -14,14 +15,7 @@ import { realProbe } from '../checks/probe.ts';
 import { type ApiSecret, apiAuthoritySecret } from '../gateway/certificates.ts';
 import { serverPaths } from '../nats-server/index.ts';
 import { mayHavePods } from '../rollback.ts';
-import {
-  type DirectoryLock,
-  inUseError,
-  lockDirectory,
-  lockName,
-  tryLock,
-  type Unlock,
-} from '../state/directory-lock.ts';
+import { type DirectoryLock, inUseError, lockDirectory, lockName } from '../state/directory-lock.ts';
 import { checkLocation } from '../state/relocation.ts';
 import {
   type ClusterPlan,
@@ -72,12 +66,7 @@ export interface EmbeddedComputer {
 
 /** Locks and prepares the directory. Errors: `SETUP`. */
 export async function openComputer(options: ComputerOptions): Promise<EmbeddedComputer> {
-  if (process.platform !== 'linux' || process.getuid?.() !== 0)
-    throw new TroupeError(
-      'SETUP',
-      'runtime: "containerd" requires root on Linux. Run as root, or start a cluster with "troupe up --docker" ' +
-        'and use connect().',
-    );
+  checkIsRoot();
   const { cluster, clock, trace, services, config } = options;
   const { version } = JSON.parse(await readFile(packageFile('package.json'), 'utf8')) as { version: string };
   const paths = statePaths(options.directory);
@@ -140,6 +129,15 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
       }
     },
   };
+}
+
+function checkIsRoot(): void {
+  if (process.platform !== 'linux' || process.getuid?.() !== 0)
+    throw new TroupeError(
+      'SETUP',
+      'runtime: "containerd" requires root on Linux. Run as root, or start a cluster with "troupe up --docker" ' +
+        'and use connect().',
+    );
 }
 
 /** An embedded cluster has no supervisor to rotate its logs. Returns the function that stops the rotation. */

@@ -3,20 +3,17 @@
 // Processes with the same PID and network namespaces find each other: commands in the process table, and programs by
 // abstract sockets. They form a group, which shares the directory's lock. That lock excludes every other group.
 import { createHash } from 'node:crypto';
-import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, rmdirSync, statSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { dirname, join, resolve } from 'node:path';
 import { serverPaths } from '../../messaging/nats-server/configuration.ts';
 import { isOtherDirectoryFor, realPath } from '../../messaging/system/process-paths.ts';
+import { tryLock } from '../../messaging/system/socket-lock.ts';
 import { orElse, TroupeError } from '../../schemas/errors.ts';
 import { commandLineOf, roleProcesses } from '../supervision/roles.ts';
 import { checkNoHiddenServer, releaseLock, removeClosedLocks, takeLock } from './store-lock.ts';
 
 /** Node.js 20 pads a shorter name with NUL bytes and later versions do not, so they would not share a lock. */
 const NAME_BYTES = 107;
-
-export type Unlock = () => void;
 
 export interface DirectoryLock extends Disposable {
   /** True if the directory was created for the lock. It is then removed with the lock, if it is empty. */
@@ -62,23 +59,6 @@ async function lockBeside(directory: string, admitted: readonly string[]): Promi
 /** The kernel reuses the number of a namespace only after its last process has exited, and so closed its lock. */
 function groupOf(pid: number | 'self'): string {
   return ['pid', 'net'].map((kind) => orElse(0, () => statSync(`/proc/${pid}/ns/${kind}`).ino)).join('-');
-}
-
-/**
- * Resolves to undefined if the name is locked. The lock is an abstract socket, which the kernel releases when the
- * process exits. Where there are no such sockets, as outside Linux, it is always granted.
- */
-export async function tryLock(name: string): Promise<Unlock | undefined> {
-  if (process.platform !== 'linux') return () => {};
-  const server = createServer((socket) => socket.destroy()).unref();
-  try {
-    await once(server.listen({ path: `\0${name}`, exclusive: true }), 'listening');
-  } catch (error) {
-    return (error as NodeJS.ErrnoException).code === 'EADDRINUSE' ? undefined : () => {};
-  }
-  // A connection that cannot be accepted fails only for its client.
-  server.on('error', () => {});
-  return () => void server.close();
 }
 
 /** The name of the lock for one use of a directory, which need not exist. */

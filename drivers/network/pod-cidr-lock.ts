@@ -1,8 +1,9 @@
 // A computer-wide lock for choosing a pod CIDR. Each node picks one from the existing routes, so two concurrent nodes
-// would pick the same. The lock is an abstract socket, which is scoped to the network namespace and released when its
-// process exits. Waiting and holding both time out, so a node whose cluster is unreachable cannot block the others.
-import { createServer, type Server } from 'node:net';
+// would pick the same. Waiting and holding both time out, so a node whose cluster is unreachable cannot block the
+// others.
 import type { Clock, Trace } from '../../messaging/ports.ts';
+import { poll } from '../../messaging/retry.ts';
+import { tryLock } from '../../messaging/system/socket-lock.ts';
 
 export interface PodCidrLockOptions {
   readonly clock: Clock;
@@ -24,35 +25,20 @@ const POLL_MS = 50;
 
 export async function acquirePodCidrLock(options: PodCidrLockOptions): Promise<PodCidrLock> {
   const { clock, trace, name = 'troupe-pod-ranges', waitMs = 25_000, holdMs = 20_000 } = options;
-  const deadline = clock.monotonic() + waitMs;
-  for (;;) {
-    const { server, problem } = await tryListen(name);
-    if (server) {
-      const expiry = clock.after(holdMs, () => server.close());
-      return {
-        release() {
-          expiry.cancel();
-          server.close();
-        },
-      };
-    }
-    if (problem?.code !== 'EADDRINUSE' || clock.monotonic() >= deadline) {
-      trace.log('warn', 'allocating the pod CIDR without the machine-wide lock', { why: problem?.message });
-      return { release() {} };
-    }
-    await clock.sleep(POLL_MS);
+  const warn = (why: string) =>
+    trace.log('warn', 'allocating the pod CIDR without the machine-wide lock', { why });
+  const unlock = await poll({ clock, delayMs: POLL_MS, withinMs: waitMs }, undefined, () =>
+    tryLock(name, ({ message }) => warn(message)),
+  );
+  if (!unlock) {
+    warn('another process holds it');
+    return { release() {} };
   }
-}
-
-interface ListenResult {
-  readonly server?: Server;
-  readonly problem?: NodeJS.ErrnoException;
-}
-
-function tryListen(name: string): Promise<ListenResult> {
-  return new Promise((resolve) => {
-    const server = createServer((socket) => socket.destroy());
-    server.on('error', (problem) => resolve({ problem }));
-    server.listen(`\0${name}`, () => resolve({ server: server.unref() }));
-  });
+  const expiry = clock.after(holdMs, unlock);
+  return {
+    release() {
+      expiry.cancel();
+      unlock();
+    },
+  };
 }

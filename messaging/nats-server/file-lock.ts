@@ -1,6 +1,7 @@
 // flock(2), for which Node.js has no call. A lock belongs to the open file, so it outlasts the `flock` program that
 // takes it on an inherited descriptor. The kernel releases it when the last process closes that file.
-import { spawnSync } from 'node:child_process';
+import { type SpawnOptions, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { closeSync, openSync, rmSync } from 'node:fs';
 import { toolPath, unless } from './named-pipe.ts';
 
@@ -26,7 +27,26 @@ export function isFileLocked(path: string): boolean | undefined {
   return status === 0 || status === CONFLICT ? status === CONFLICT : undefined;
 }
 
+/** Locks an existing file or directory. Resolves to undefined if another holder keeps it for `seconds`. */
+export async function waitForFileLock(path: string, seconds: number): Promise<Disposable | undefined> {
+  const descriptor = openSync(path, 'r');
+  let isHeld = false;
+  try {
+    const [status] = await once(
+      spawn('flock', ['-w', String(seconds), '-x', '0'], onFile(descriptor)),
+      'exit',
+    );
+    isHeld = status === 0;
+  } finally {
+    if (!isHeld) closeSync(descriptor);
+  }
+  return isHeld ? { [Symbol.dispose]: () => closeSync(descriptor) } : undefined;
+}
+
 function flock(mode: '-x' | '-s', descriptor: number): number | null {
-  const env = { PATH: toolPath() };
-  return spawnSync('flock', ['-n', mode, '0'], { env, stdio: [descriptor, 'ignore', 'ignore'] }).status;
+  return spawnSync('flock', ['-n', mode, '0'], onFile(descriptor)).status;
+}
+
+function onFile(descriptor: number): SpawnOptions {
+  return { env: { PATH: toolPath() }, stdio: [descriptor, 'ignore', 'ignore'] };
 }
