@@ -10,9 +10,9 @@ import { parseServerUrl, pickSettings } from '../messaging/nats/settings.ts';
 import type { Clock, Trace, World } from '../messaging/ports.ts';
 import { exponential, onCodes, retry } from '../messaging/retry.ts';
 import { systemRandom } from '../messaging/system/index.ts';
+import { awaitedSystemLogin } from '../migrations/state-directory/system-credential.ts';
 import { orElse, TroupeError } from '../schemas/errors.ts';
 import { type Context, loadContext, savedCa } from './context.ts';
-import { systemCredsBeside } from './join/credential-files.ts';
 import { isLoopback, systemCreds } from './nats-server/index.ts';
 
 const RETRY_DELAY = exponential(50, 2_000);
@@ -107,7 +107,5 @@ export function systemUser({ creds, system }: Context, natsDirectory: string | u
   const directories = [natsDirectory, creds && dirname(creds)].filter((directory) => directory !== undefined);
   const localCreds = directories.map(systemCreds).find((path) => path !== undefined);
   if (localCreds !== undefined) return { creds: localCreds };
-  // COMPAT(0.1.0): supports hosts that joined without a system credential.
-  // Such a host receives the file at its next credential renewal.
-  return system ?? (creds === undefined ? undefined : { creds: systemCredsBeside(creds) });
+  return system ?? awaitedSystemLogin(creds);
 }

@@ -1,7 +1,8 @@
 // The flags that schedule backups.
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
-import { type BackupSchedule, DEFAULT_RETENTION } from '../../daemon/store/backup-schedule.ts';
+import type { BackupSchedule } from '../../daemon/state/state-directory.ts';
+import { DEFAULT_RETENTION } from '../../daemon/store/backup-schedule.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
 import type { ForgetFlags } from './remembered-flags.ts';

@@ -3,7 +3,6 @@
 // default.
 import { type Command, Option } from 'commander';
 import type { ClusterPlan } from '../../daemon/state/state-directory.ts';
-import { legacyFlags } from '../../migrations/state-directory/flags.ts';
 import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 
@@ -63,8 +62,7 @@ export function mergeFlags<Flags extends ForgetFlags>(
   given: Flags,
   previous?: ClusterPlan,
 ): MergedFlags<Flags> {
-  // COMPAT(0.1.0): reads plans without `flags`.
-  const before = previous ? (previous.flags ?? legacyFlags(previous)) : {};
+  const before = previous?.flags ?? {};
   const kept = Object.entries(before).filter(([name]) => !(name in given || given.forget?.includes(name)));
   const flags = { ...Object.fromEntries(kept), ...given };
   const saved = Object.fromEntries(

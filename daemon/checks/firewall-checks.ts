@@ -8,14 +8,13 @@ import {
   addsForwardChain,
   type NodeDefaults,
   newNodeDefaults,
-  storedNodeDefaults,
 } from '../../drivers/computer/node-defaults.ts';
 import { forwardChainName, LEGACY_TABLES } from '../../drivers/network/forward-chain.ts';
 import { POD_NETWORK } from '../../schemas/addresses.ts';
-import { orElse } from '../../schemas/errors.ts';
 import { contains } from '../../schemas/ipv4-range.ts';
-import { nodeResourceNames, statePaths } from '../state/state-directory.ts';
+import { nodeResourceNames } from '../state/state-directory.ts';
 import { type Check, type ComputerProbe, ok, warning } from './check.ts';
+import { existingDefaults } from './node-choices.ts';
 
 type AddressField = 'saddr' | 'daddr';
 
@@ -76,7 +75,7 @@ const ENABLE_CHAIN =
 
 /** The defaults that the node has, or would get. */
 export function defaultsOf(directory: string): NodeDefaults {
-  return orElse(undefined, () => storedNodeDefaults(statePaths(directory).node)) ?? newNodeDefaults();
+  return existingDefaults(directory) ?? newNodeDefaults();
 }
 
 /** Undefined if a setting turns the chain off. */

@@ -9,13 +9,22 @@ import {
 import { readConfigAdditions } from '../../drivers/runtime/containerd/config-additions.ts';
 import { CRI } from '../../drivers/runtime/containerd/containerd-config.ts';
 import { dottedKey, stringOf } from '../../drivers/runtime/containerd/toml-entries.ts';
+import { earlierNodeDefaults } from '../../migrations/state-directory/node-defaults.ts';
 import { orElse } from '../../schemas/errors.ts';
 import { statePaths } from '../state/state-directory.ts';
 import type { ComputerProbe } from './check.ts';
 
+/** Undefined for a new node. */
+export function existingDefaults(directory: string): NodeDefaults | undefined {
+  const { node } = statePaths(directory);
+  return earlierNodeDefaults(node) ?? orElse(undefined, () => storedNodeDefaults(node));
+}
+
 export async function defaultsOf(probe: ComputerProbe, directory: string): Promise<NodeDefaults> {
-  const stored = orElse(undefined, () => storedNodeDefaults(statePaths(directory).node));
-  return stored ?? newNodeDefaults((await probe.read(APPARMOR_SWITCH))?.startsWith('Y') ?? false);
+  return (
+    existingDefaults(directory) ??
+    newNodeDefaults((await probe.read(APPARMOR_SWITCH))?.startsWith('Y') ?? false)
+  );
 }
 
 /** The value with which the additions to containerd's configuration override a default. */

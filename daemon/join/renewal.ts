@@ -1,7 +1,7 @@
 // Renews the credential of a joined process over its own connection, halfway through the credential's lifetime. When
 // the old credential expires, the server closes the connection, and the process reconnects with the new file.
 
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import type { JoinReply } from '../../actors/cluster/joining/join-handler.ts';
 import { asTroupeError, decodeReply, encode, respondError } from '../../messaging/envelope.ts';
 import { readCreds } from '../../messaging/nats/trust.ts';
@@ -11,9 +11,10 @@ import { exponential, retryUntilAborted } from '../../messaging/retry.ts';
 import { serialQueue } from '../../messaging/serial-queue.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { sleepOnEitherClock } from '../../messaging/wall-clock.ts';
+import { lacksSystemCredential } from '../../migrations/state-directory/system-credential.ts';
 import { type Context, loadContext, saveContext } from '../context.ts';
 import { AdvertisedServers } from './advertised-servers.ts';
-import { saveIssuedCredentials, saveNodeCa, systemCredsBeside } from './credential-files.ts';
+import { saveIssuedCredentials, saveNodeCa } from './credential-files.ts';
 
 /** Grows with each failure, so that a slow host can answer. */
 const requestTimeoutMs = exponential(5_000, 40_000);
@@ -50,10 +51,8 @@ export async function keepCredentialRenewed(options: RenewalOptions): Promise<vo
   const renewIfDue = async (failures: number) => {
     const dueMs = msUntilRenewal(creds, clock.now());
     if (dueMs === undefined) return undefined;
-    // COMPAT(0.1.0): supports hosts that joined without a system credential.
-    // Such a host renews immediately to obtain one.
-    const lacksSystemCreds = member.role === 'host' && !existsSync(systemCredsBeside(creds));
-    if (dueMs <= 0 || lacksSystemCreds || servers.needsRenewal(options.advertised?.() ?? [])) {
+    const isDue = dueMs <= 0 || lacksSystemCredential(member, creds);
+    if (isDue || servers.needsRenewal(options.advertised?.() ?? [])) {
       await renewNext(failures);
       trace.log('info', 'the credential was renewed', { member: `${member.role}/${member.name}` });
     }

@@ -288,7 +288,7 @@ class PrivateServer implements NatsServer {
     if (pid === undefined) return;
     const usesTrust = saved?.credentials === undefined;
     const wantsTrust = this.#options.trust !== undefined;
-    const fits = !saved || ((saved.host ?? LOOPBACK) === this.#host && usesTrust === wantsTrust);
+    const fits = !saved || (saved.host === this.#host && usesTrust === wantsTrust);
     const syncs = !this.syncAlways || syncsEachWrite(this.#paths);
     if (fits && syncs && !isMaintenance(this.#paths)) return;
     checkServerVersion(this.#paths, this.#program, this.version);

@@ -1,7 +1,7 @@
 // Stores a cluster's keys on the computer that created it: the NKey seeds, the certificate authority, and the
 // credentials of local users. All files are private, because they grant full control of the cluster. Only a rotation
 // replaces the keys, since they signed the credentials of every joined computer.
-import { existsSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   accountKeys,
@@ -26,6 +26,7 @@ import {
   writePrivate,
 } from '../../messaging/nats-server/configuration.ts';
 import { type Member, permissionsOf, SYSTEM_PERMISSIONS } from '../../messaging/permissions.ts';
+import { moveGlobalAccount } from '../../migrations/state-directory/global-account.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import {
   type CertificateWithKey,
@@ -40,8 +41,6 @@ export const AUTHORITY_MS = 3_650 * DAY_MS;
 const CERTIFICATE_MS = 90 * DAY_MS;
 /** A certificate is reissued when its remaining validity falls below this. */
 const RENEW_BEFORE_MS = 30 * DAY_MS;
-/** The global account, which a server with password authentication uses. */
-const GLOBAL_ACCOUNT = '$G';
 
 /** Reads the stored seeds, or generates them if there are none. Errors: `SETUP` if they cannot be read. */
 export function loadOrCreateSeeds(paths: ServerPaths): Seeds {
@@ -89,7 +88,7 @@ export async function prepareTrust(
     paths,
     await buildTrustConfig(seeds, cluster, storedRevocations([paths], seeds)),
   );
-  moveStore(paths, trustConfig.account);
+  moveGlobalAccount(paths.store, trustConfig.account);
   const admin = await issueAdministrator(paths, seeds);
   for (const member of members) {
     const name = `${member.role}-${member.name}`;
@@ -160,13 +159,6 @@ function writeSystemCreds(paths: ServerPaths, seeds: Seeds): Promise<void> {
 async function writeCreds(path: string, jwtFor: (publicKey: string) => Promise<string>): Promise<void> {
   const { publicKey, seed } = existsSync(path) ? readCreds(readFileSync(path, 'utf8'), path) : newUser();
   writePrivate(path, credsText(await jwtFor(publicKey), seed));
-}
-
-// COMPAT(0.1.0): moves the store of builds before this release.
-/** Moves JetStream data from the global account to the cluster's account. */
-function moveStore({ store }: ServerPaths, account: string): void {
-  const at = (name: string) => join(store, 'jetstream', name);
-  if (existsSync(at(GLOBAL_ACCOUNT)) && !existsSync(at(account))) renameSync(at(GLOBAL_ACCOUNT), at(account));
 }
 
 export interface TlsFiles {

@@ -8,6 +8,7 @@ import { removeRealNode } from '../../drivers/computer/real-removal.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
 import { packageFile } from '../../messaging/system/index.ts';
 import { tryLock, type Unlock } from '../../messaging/system/socket-lock.ts';
+import { migrateStateDirectory } from '../../migrations/state-directory/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { chooseSnapshotter } from '../checks/disk-checks.ts';
 import { preflight } from '../checks/preflight.ts';
@@ -89,6 +90,7 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
     // Another program may have taken the directory during the checks.
     checkOwner(paths, plan, readPlan(paths));
     writePlan(createStateDirectory(paths.directory), plan);
+    migrateStateDirectory(paths.directory);
   } catch (error) {
     unlock();
     throw error;

@@ -27,6 +27,7 @@ import { parseServerUrl } from '../../messaging/nats/settings.ts';
 import type { Clock, Trace, World } from '../../messaging/ports.ts';
 import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { systemRandom } from '../../messaging/system/index.ts';
+import { migrateStateDirectory } from '../../migrations/state-directory/index.ts';
 import { chooseSnapshotter } from '../checks/disk-checks.ts';
 import { logProblems } from '../checks/preflight.ts';
 import { realProbe } from '../checks/probe.ts';
@@ -100,6 +101,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   const paths = createStateDirectory(options.directory);
   using _lock = await lockDirectory(paths.directory);
   checkLocation(paths, readPlan(paths));
+  migrateStateDirectory(paths.directory);
   storeDirectoryId(paths.directory);
   clearReadyMarker(paths);
   const { cluster } = await nodeConnection({ ...options, paths });

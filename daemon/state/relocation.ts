@@ -1,22 +1,19 @@
 // Recognizes a state directory that was copied or moved. Its PersistentVolumes still have the former absolute paths,
 // and its plan names the bridge and cgroups of the original.
 import { existsSync } from 'node:fs';
-import { dirname } from 'node:path';
 import { realNodePaths } from '../../drivers/computer/real-paths.ts';
 import { containerdPaths } from '../../drivers/runtime/containerd/containerd-config.ts';
 import { shimsOf } from '../../drivers/runtime/containerd/containerd-processes.ts';
 import { provisionedVolumes } from '../../drivers/storage/real-locations.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { isSameFile, lastServerDirectory } from './former-path.ts';
+import { isSameFile } from './former-path.ts';
 import { type ClusterPlan, nodeResourceNames, type StateDirectory, statePaths } from './state-directory.ts';
 
 /** The path at which the node last ran, unless that still names this directory. */
 function originOf(paths: StateDirectory, plan: ClusterPlan | undefined): StateDirectory | undefined {
   if (plan?.runtime !== 'containerd' || plan.bridge === nodeResourceNames(paths.directory).bridge)
     return undefined;
-  // COMPAT(0.8.0): its plans have no location.
-  const server = lastServerDirectory(paths.nats);
-  const location = plan.location ?? (server && dirname(server));
+  const { location } = plan;
   return location && !isSameFile(location, paths.directory) ? statePaths(location) : undefined;
 }
 

@@ -11,9 +11,9 @@ import type { NodeConfig } from '../../drivers/computer/node-config.ts';
 import { bridgeName } from '../../drivers/network/cni.ts';
 import { serverPaths, syncsEachWrite } from '../../messaging/nats-server/configuration.ts';
 import { syncPath, writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
+import { currentPlan } from '../../migrations/state-directory/plan.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { AuditOptions } from '../audit/options.ts';
-import type { BackupSchedule } from '../store/backup-schedule.ts';
 import { directoryId, storeDirectoryId } from './directory-id.ts';
 import { ERASING_PLAN, stateFiles } from './state-files.ts';
 
@@ -50,6 +50,19 @@ export function statePaths(directory: string) {
 }
 
 export type StateDirectory = ReturnType<typeof statePaths>;
+
+export interface BackupSchedule {
+  readonly intervalMs: number;
+  /** The number of backups to keep, and the number of intervals after which one expires. */
+  readonly retention: number;
+  /** An absolute path. Default: `backups` in the state directory. */
+  readonly directory?: string;
+  readonly keys: boolean;
+  /** The absolute path of the file that names a repository, to which each backup is uploaded. */
+  readonly repositoryConfig?: string;
+  // COMPAT(0.4.0): absent in a schedule of that release until the user chooses, since the disk may lack room for them.
+  readonly streams?: boolean;
+}
 
 /** The settings with which `up` started the cluster. Contains no secrets. */
 export interface ClusterPlan extends NodeConfig {
@@ -99,8 +112,7 @@ export interface ClusterPlan extends NodeConfig {
   };
   /** Set if a program runs this cluster with `startCluster`. */
   readonly embedded?: true;
-  // COMPAT(0.1.0): optional because stored plans can lack it.
-  /** The flags that the next start inherits, as typed; absent in plans of earlier releases. */
+  /** The flags that the next start inherits, as typed. An embedded cluster has none. */
   readonly flags?: Readonly<Record<string, string | boolean | readonly string[]>>;
   /** The path of the directory when its real node last started. {@link writePlan} sets it. */
   readonly location?: string;
@@ -199,7 +211,8 @@ export function readPlan(paths: StateDirectory): ClusterPlan | undefined {
   }
   try {
     const plan = JSON.parse(text) as ClusterPlan;
-    if (typeof plan.cluster === 'string' && typeof plan.bridge === 'string') return plan;
+    if (typeof plan.cluster === 'string' && typeof plan.bridge === 'string')
+      return currentPlan(plan, paths.directory);
   } catch {
     // Reported below.
   }

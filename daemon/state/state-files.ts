@@ -7,6 +7,7 @@ import { basename, dirname, join } from 'node:path';
 import { removeLocalTree } from '../../drivers/files/real-remove-tree.ts';
 import { isLocalStore } from '../../messaging/nats-server/local-directory.ts';
 import { isLockFile, LOCK_FILE } from '../../messaging/nats-server/pipe-lock.ts';
+import { UNUSED_FILES } from '../../migrations/state-directory/unused-files.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { directoryFlag } from '../printed-command.ts';
 import { ID_FILE } from './directory-id.ts';
@@ -47,8 +48,7 @@ const SUPERVISOR = fileNames(
   PLAN,
   ERASING_PLAN,
   'context.json last-upload.json',
-  // COMPAT(0.10.0): only that release writes these.
-  'backup-writer.json made-backups.json made-uploads.json last-backup.json',
+  UNUSED_FILES,
   processFiles('up'),
 );
 const HOST = fileNames('host-context.json kubeconfig api.port api.key uploads.json', processFiles('host'));

@@ -13,7 +13,7 @@ import {
   type ScheduledBackup,
 } from '../../schemas/backup-expiry.ts';
 import type { EncryptionKey } from '../nats-server/encryption.ts';
-import type { ClusterPlan, StateDirectory } from '../state/state-directory.ts';
+import type { BackupSchedule, ClusterPlan, StateDirectory } from '../state/state-directory.ts';
 import { DEFAULT_BACKUPS, namesIn } from '../state/state-files.ts';
 import { programPath } from '../supervision/roles.ts';
 import { isBackup, readBackup, readExpiry, writeBackup } from './backup-file.ts';
@@ -41,19 +41,6 @@ const DEFAULT_SCHEDULE = {
 
 /** The file beside a backup that lists its gaps, if it has any. */
 export const omissionsPath = (backup: string): string => `${backup}.omitted`;
-
-export interface BackupSchedule {
-  readonly intervalMs: number;
-  /** The number of backups to keep, and the number of intervals after which one expires. */
-  readonly retention: number;
-  /** An absolute path. Default: `backups` in the state directory. */
-  readonly directory?: string;
-  readonly keys: boolean;
-  /** The absolute path of the file that names a repository, to which each backup is uploaded. */
-  readonly repositoryConfig?: string;
-  // COMPAT(0.4.0): absent in a schedule of that release, whose disk may have no room for streams.
-  readonly streams?: boolean;
-}
 
 export const LACKS_STREAMS = 'scheduled backups lack streams, buckets, consumers and stored facts';
 export const CHOOSE_STREAMS =

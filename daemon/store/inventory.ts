@@ -11,6 +11,7 @@ import {
   privateApplicationApi,
   type Seeds,
 } from '../../messaging/nats/trust.ts';
+import { connectUnderEitherApi } from '../../migrations/state-directory/accounts.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 import { RESERVED_NAME } from '../../schemas/jetstream/reach.ts';
@@ -186,11 +187,7 @@ export class StoreAccounts implements AsyncDisposable {
     const claims = { name: 'admin', publicKey, permissions: undefined };
     const jwt = await applicationJwt(applicationSigner(this.#seeds), claims);
     const connect = (api?: string) => connectAdmin(this.#store, this.#urls, { jwt, seed }, api);
-    const admin = await connect(privateApplicationApi(this.#seeds));
-    if (await admin.hasResponders()) return admin;
-    // COMPAT(0.4.0): the accounts of its servers manage streams without that prefix.
-    await admin[Symbol.asyncDispose]();
-    return connect();
+    return connectUnderEitherApi(connect, privateApplicationApi(this.#seeds));
   }
 }
 

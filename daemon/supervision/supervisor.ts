@@ -6,6 +6,7 @@ import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { protectFromOomKiller } from '../../drivers/runtime/oom-score.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { migrateStateDirectory } from '../../migrations/state-directory/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { saveContext } from '../context.ts';
 import { MemberSupervision } from '../members/supervision.ts';
@@ -115,6 +116,7 @@ export async function runSupervisor({ directory, clock, signal, out }: Superviso
     log(`process ${winner.pid} already supervises this directory`);
     return 1;
   }
+  migrateStateDirectory(paths.directory);
   log(`supervising cluster "${plan.cluster}" as process ${process.pid}`);
   await supervise({ paths, plan, clock, log, signal });
   if (signal.aborted) log('the supervisor is exiting; the host and node keep running');

@@ -8,15 +8,13 @@ import {
   isDiskSpace,
   type Threshold,
 } from '../../actors/node/agent/eviction/thresholds.ts';
-import { NODE_FILE } from '../../actors/node/agent/registration/node-checkpoint.ts';
 import { STORE_RESERVE_BYTES } from '../../messaging/nats-server/disk-space.ts';
 import { writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { KUBELET_PORT } from '../../schemas/node.ts';
 import type { ProxyChoice, ProxyMode } from '../network/packet-rules.ts';
-import { containerdPaths, type RuntimeDefaults } from '../runtime/containerd/containerd-config.ts';
+import type { RuntimeDefaults } from '../runtime/containerd/containerd-config.ts';
 import type { NodeConfig } from './node-config.ts';
-import { realNodePaths } from './real-paths.ts';
 
 const FILE = 'defaults.json';
 const VERSION = 1;
@@ -35,9 +33,6 @@ export interface NodeDefaults extends RuntimeDefaults {
   /** If true, the node generates its pause image where it can. */
   readonly generatesPauseImage?: boolean;
 }
-
-// COMPAT(0.8.0): its nodes stored no defaults.
-const FORMER_DEFAULTS: NodeDefaults = { proxyMode: 'auto', ociRuntime: 'crun', snapshotter: 'overlayfs' };
 
 /** The numbers are those of k3s. */
 export function newNodeDefaults(hasAppArmor = isAppArmorEnabled()): NodeDefaults {
@@ -64,10 +59,10 @@ function isAppArmorEnabled(): boolean {
   }
 }
 
-/** Returns undefined if no node has started in the node's `directory`. Errors: `SETUP`. */
+/** Returns undefined if the node's `directory` has none. Errors: `SETUP`. */
 export function storedNodeDefaults(directory: string): NodeDefaults | undefined {
   const file = join(directory, FILE);
-  if (!existsSync(file)) return hasStarted(directory) ? FORMER_DEFAULTS : undefined;
+  if (!existsSync(file)) return undefined;
   try {
     const { version, ...defaults } = JSON.parse(readFileSync(file, 'utf8'));
     if (version !== VERSION) throw new Error(`this release reads only version ${VERSION}`);
@@ -77,13 +72,6 @@ export function storedNodeDefaults(directory: string): NodeDefaults | undefined 
       cause instanceof SyntaxError ? '. Restore it, or delete it to get the defaults of 0.8' : '';
     throw new TroupeError('SETUP', `${file} cannot be read: ${(cause as Error).message}${remedy}`, { cause });
   }
-}
-
-/** A cluster with its store in memory keeps only containerd's files, and one with an existing runtime has none. */
-function hasStarted(directory: string): boolean {
-  const { files, containerd } = realNodePaths(directory);
-  const database = join(containerdPaths(containerd).root, 'io.containerd.metadata.v1.bolt');
-  return existsSync(join(files, NODE_FILE)) || existsSync(database);
 }
 
 /**

@@ -5,6 +5,7 @@ import { writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { retry } from '../../messaging/retry.ts';
 import { runProgram } from '../../messaging/system/programs.ts';
+import { currentLabFaults } from '../../migrations/state-directory/lab.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { sameJson } from '../../schemas/json.ts';
 import { withLock } from './allocation-lock.ts';
@@ -44,14 +45,6 @@ const NETWORK_ATTEMPTS = 3;
 const NETWORK_RETRY_MS = 200;
 const NONE: Faults = { partitions: [], impairments: {}, clockOffsetsMs: {}, fullDisks: [] };
 
-// COMPAT(0.3.0): the former names in the file.
-const NEW_NAMES: Readonly<Record<string, keyof Faults>> = {
-  cuts: 'partitions',
-  slow: 'impairments',
-  clocks: 'clockOffsetsMs',
-  full: 'fullDisks',
-};
-
 /** The faults in force, those of commands and of leases together. */
 export function readFaults(plan: LabPlan): Faults {
   return combinedFaults(readFile(plan));
@@ -68,8 +61,7 @@ function readFile(plan: LabPlan): FaultsFile {
   } catch {
     return NONE;
   }
-  const stored = Object.entries(JSON.parse(text) as object);
-  return { ...NONE, ...Object.fromEntries(stored.map(([name, value]) => [NEW_NAMES[name] ?? name, value])) };
+  return { ...NONE, ...currentLabFaults(JSON.parse(text) as object) };
 }
 
 /** The faults that remain after healing these machines. An empty list heals all machines. */

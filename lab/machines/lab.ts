@@ -3,6 +3,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import type { Progress, Step } from '../../daemon/reporting.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { currentLabPlan } from '../../migrations/state-directory/lab.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { markLabComplete } from './completeness.ts';
 import { createLabCredentials, issueLabAdministrator, writeJoinTokens } from './credentials.ts';
@@ -78,17 +79,6 @@ export interface MachineState extends Omit<MachinePlan, 'roles'> {
   readonly isDiskStalled?: boolean;
 }
 
-// COMPAT(0.3.0): a lab that an earlier release created has `hostWords` and `parts`.
-interface StoredPlan extends LabPlan {
-  readonly hostWords?: LabPlan['hostArgs'];
-  readonly machines: readonly (MachinePlan & { readonly parts?: MachinePlan['roles'] })[];
-}
-
-function withCurrentNames({ hostWords, machines, ...plan }: StoredPlan): LabPlan {
-  const renamed = machines.map(({ parts, ...machine }) => ({ ...machine, roles: parts ?? machine.roles }));
-  return { hostArgs: hostWords, ...plan, machines: renamed };
-}
-
 /**
  * Reads the plan of the lab in a directory, or returns undefined if there is none. Errors: `SETUP` if the file is
  * invalid.
@@ -97,9 +87,9 @@ export function readLab(directory: string): LabPlan | undefined {
   const { plan: path } = labPaths(directory);
   if (!existsSync(path)) return undefined;
   try {
-    const plan = JSON.parse(readFileSync(path, 'utf8')) as StoredPlan;
+    const plan = JSON.parse(readFileSync(path, 'utf8')) as LabPlan;
     if (typeof plan.name === 'string' && Array.isArray(plan.machines))
-      return { ...withCurrentNames(plan), directory };
+      return { ...currentLabPlan(plan), directory };
   } catch {
     // Reported below.
   }

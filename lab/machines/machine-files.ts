@@ -47,6 +47,7 @@ export function writeMachineFiles(plan: LabPlan, machine: MachinePlan): void {
       node: name,
       privateServer: false,
       runtime: 'containerd',
+      flags: {},
       capacity: plan.capacity,
       registryMirrors: { _default: registryUrl(plan) },
       ...(plan.profile === 'kubernetes' && { limits: kubernetesLimits(plan) }),

@@ -32,9 +32,8 @@ export interface Password {
 /** The settings that are saved between starts. */
 export interface SavedServerSettings {
   readonly port: number;
-  // COMPAT(0.1.0): missing in state from builds before this release.
-  /** The listen address. Absent in files of earlier releases, which means loopback. */
-  readonly host?: string;
+  /** The listen address. */
+  readonly host: string;
   /** Set if the server uses password authentication. */
   readonly credentials?: Password;
 }
@@ -56,7 +55,6 @@ export interface ClusterSettings {
 
 export interface ConfigurationInput extends SavedServerSettings {
   readonly name: string;
-  readonly host: string;
   /** @internal The server listens on this address, and its clients still connect to `host`. */
   readonly bindAddress?: string;
   readonly syncAlways: boolean;

@@ -1,5 +1,6 @@
-// COMPAT(0.4.0): its servers have stored account JWTs that do not filter the application account's JetStream API,
-// and those of 0.3.0 have no such account. A host with the cluster's keys replaces them.
+// The servers of 0.4.0 have stored account JWTs that do not filter the application account's JetStream API, and those
+// of 0.3.0 have no such account. The servers of a NATS cluster share these, so a host with the cluster's keys replaces
+// them while they run.
 import { FILTER_PROBE } from '../../messaging/nats/application-api.ts';
 import type { AccountName } from '../../messaging/nats/trust.ts';
 import type { Bus, World } from '../../messaging/ports.ts';
@@ -24,6 +25,16 @@ export function keepAccountsCurrent(
     return false;
   });
   return { stop: () => stopping.abort() };
+}
+
+/** Until they are replaced, streams are managed without the private `api` prefix. */
+export async function connectUnderEitherApi<
+  Admin extends AsyncDisposable & { hasResponders(): Promise<boolean> },
+>(connect: (api?: string) => Promise<Admin>, api: string): Promise<Admin> {
+  const admin = await connect(api);
+  if (await admin.hasResponders()) return admin;
+  await admin[Symbol.asyncDispose]();
+  return connect();
 }
 
 /** An update of an account drops the responses that it owes to others, so this is false while JetStream is down. */

@@ -1,8 +1,38 @@
-// Recovers the flags from a plan that was written before plans stored them. New flags need no entry here.
-import type { ClusterPlan } from '../../daemon/state/state-directory.ts';
+// Recovers the flags of a plan that 0.1.0 wrote, which has only their effects. New flags need no entry here.
+export type Flags = Readonly<Record<string, string | boolean | readonly string[]>>;
 
-// COMPAT(0.1.0): this file reads plans without `flags`.
-export function legacyFlags(plan: ClusterPlan): NonNullable<ClusterPlan['flags']> {
+interface Address {
+  readonly address: string;
+  readonly port?: number;
+}
+
+type Numbers<Name extends string> = Readonly<Partial<Record<Name, number>>>;
+
+export interface Settings {
+  readonly node?: string;
+  readonly runtime?: string;
+  readonly joined?: { readonly role: string };
+  readonly listen?: Address;
+  readonly apiListen?: Address;
+  readonly syncAlways?: boolean;
+  readonly replicas?: number;
+  readonly criSocket?: string;
+  readonly nodeIp?: string;
+  readonly registryMirrors?: Readonly<Record<string, string>>;
+  readonly limits?: Numbers<'logFileBytes' | 'logFiles' | 'podProcesses' | 'pressureTransitionMs'>;
+  readonly imageThresholds?: Numbers<'highPercent' | 'lowPercent'>;
+  readonly evictionHard?: readonly (Numbers<'amount' | 'percent'> & {
+    readonly signal: string;
+    readonly isDefault?: boolean;
+  })[];
+  readonly reserved?: Numbers<'cpuMillis' | 'memoryBytes' | 'storageBytes' | 'processes'>;
+  readonly proxy?: { readonly mode?: string; readonly scheduler?: string };
+  readonly liveness?: Numbers<'silentMs' | 'evictEveryMs'>;
+  readonly services?: { readonly network?: string; readonly nodePorts?: string };
+  readonly loadBalancerPool?: string;
+}
+
+export function flagsOf(plan: Settings): Flags {
   const { limits, liveness, services, imageThresholds, proxy } = plan;
   const mirrors = Object.entries(plan.registryMirrors ?? {}).map(([name, url]) => `${name}=${url}`);
   const values = {
@@ -46,12 +76,12 @@ function withUnit(amount: number | undefined, unit: string): string | undefined 
   return amount === undefined ? undefined : `${amount}${unit}`;
 }
 
-function addressText(listen: ClusterPlan['listen']): string | undefined {
+function addressText(listen: Address | undefined): string | undefined {
   if (listen?.port === undefined) return listen?.address;
   return `${listen.address.includes(':') ? `[${listen.address}]` : listen.address}:${listen.port}`;
 }
 
-function reservedText(reserved: NonNullable<ClusterPlan['reserved']>): string {
+function reservedText(reserved: NonNullable<Settings['reserved']>): string {
   const { cpuMillis = 0, memoryBytes = 0, storageBytes = 0, processes = 0 } = reserved;
   return `cpu=${cpuMillis}m,memory=${memoryBytes},ephemeral-storage=${storageBytes},pid=${processes}`;
 }

@@ -134,6 +134,7 @@ const ADAPTERS = [
   'lab/programs/real/',
   'lab/operator/proxy.ts',
   'daemon/',
+  'migrations/state-directory/',
   'dashboard/server/',
   'dashboard/app/',
   'cli/',
@@ -345,11 +346,11 @@ test('a folder imports only from itself and earlier layers', () => {
   expect(checks.layerViolations(sources, LAYERS)).toEqual([]);
 });
 
-test.each(['actors', 'drivers', 'cli'])(
+test.each(['actors', 'drivers', 'daemon', 'cli'])(
   'the files of %s/ have no import cycle, not even through types',
   (folder) => {
     expect(sourcesIn(folder)).not.toHaveLength(0);
-    expect(checks.importCycles(sourcesIn(folder))).toEqual([]);
+    expect(checks.importCycles([...sourcesIn(folder), ...sourcesIn('migrations')])).toEqual([]);
   },
 );
 

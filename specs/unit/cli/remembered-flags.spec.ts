@@ -6,6 +6,7 @@ import { command as up } from '../../../cli/commands/up.ts';
 import { mergeFlags } from '../../../cli/up/remembered-flags.ts';
 import { parseSettings, type SettingFlags } from '../../../cli/up/settings.ts';
 import type { ClusterPlan } from '../../../daemon/state/state-directory.ts';
+import { currentPlan } from '../../../migrations/state-directory/plan.ts';
 
 function parse(line: string, { declare }: Pick<typeof up, 'declare'> = up): SettingFlags {
   const command = new Command('up').exitOverride();
@@ -57,7 +58,10 @@ test('recovers equivalent flags from a saved plan that has only settings', () =>
     --node-eviction-rate 3 --service-cluster-ip-range 10.97.0.0/16 --service-node-port-range 31000-31999
     --load-balancer-pool 192.0.2.0/28`);
   const settings = parseSettings(flags, 'up', 'simulated');
-  const recovered = mergeFlags({}, { ...settings, node: 'a', syncAlways: true } as ClusterPlan).flags;
+  const recovered = mergeFlags(
+    {},
+    currentPlan({ ...settings, node: 'a', syncAlways: true } as ClusterPlan, 'unused'),
+  ).flags;
   expect(parseSettings(recovered, 'up', 'simulated')).toEqual(settings);
   expect(recovered).toMatchObject({ node: 'a', syncAlways: true, runtime: 'simulated' });
 });

@@ -14,6 +14,7 @@ import {
 } from '../../../drivers/computer/node-defaults.ts';
 import { selectOciRuntimes } from '../../../drivers/runtime/containerd/oci-runtimes.ts';
 import { reserveBytes } from '../../../messaging/nats-server/disk-space.ts';
+import { storeEarlierNodeDefaults } from '../../../migrations/state-directory/node-defaults.ts';
 
 const GIB = 2 ** 30;
 let directory: string;
@@ -40,6 +41,7 @@ test.each([`agent/${NODE_FILE}`, 'containerd/root/io.containerd.metadata.v1.bolt
   'a node that has only %s keeps the defaults of 0.8',
   async (name) => {
     write(name);
+    storeEarlierNodeDefaults(directory);
     const withoutOverlay = await settleNodeDefaults(directory, async () => 'native');
     const defaults = await settleNodeDefaults(directory, async () => 'overlayfs');
     expect(withoutOverlay).toEqual({ ...defaults, snapshotter: 'native' });

@@ -96,7 +96,7 @@ test('the flags normalize the pause image, and need the private containerd', () 
   expect(() => parseNodeFlags({ privateRegistry: directory }, 'up')).toThrow('not a regular file');
 });
 
-test("replaces generated files, including those of 0.2.0, and keeps the user's", async () => {
+test("replaces generated files, and keeps the user's", async () => {
   const write = (mirrors: Record<string, string>) =>
     writeHostsFiles(directory, hostsFiles(mirrors, NO_REGISTRIES));
   const put = (registry: string, name: string, text: string) => {
@@ -106,7 +106,6 @@ test("replaces generated files, including those of 0.2.0, and keeps the user's",
   await write({ 'a.example': 'http://one', 'b.example': 'http://two' });
   put('a.example', 'ca.crt', 'certificate');
   put('own.example', 'hosts.toml', 'server = "https://own.example"\n');
-  put('old.example', 'hosts.toml', `server = "http://a"\n[host."http://a"]\n  ${PULL}\n`);
   await write({});
   const kept = ['a.example', 'a.example/ca.crt', 'own.example', 'own.example/hosts.toml'];
   expect(readdirSync(directory, { recursive: true }).sort()).toEqual(kept);
