@@ -58,6 +58,7 @@ const SHARED = {
     'shortKeys',
     'crd',
     'packing',
+    'firstVersion',
   ),
   ...unlisted('isPlain', 'isHosted', 'isTerminating', 'usage', 'streamTargets'),
 };

@@ -2,8 +2,8 @@
 // last.
 
 import * as t from 'io-ts';
-import { idOfKey, keyOf } from '../../messaging/identity.ts';
-import { NAME_LABEL, type Namespace, namespaceKind } from '../../schemas/namespace.ts';
+import { idOfKey } from '../../messaging/identity.ts';
+import { type Namespace, namespaceKind } from '../../schemas/namespace.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { serviceKind } from '../../schemas/service/kind.ts';
 import { DEFAULTS_WATCHES, missingDefaults } from '../access/service-account/namespace-defaults.ts';
@@ -35,13 +35,6 @@ const finalize: WriteSubresource<Namespace> = {
   update: (namespace, { spec }) => ({ ...namespace, spec: { finalizers: spec?.finalizers ?? undefined } }),
 };
 
-// COMPAT(0.1.0): adds the name label to stored namespaces.
-/** Adds the name label to a namespace that was stored before the label became a default. */
-function addNameLabel(name: string): Write {
-  const key = keyOf({ plural: namespaceKind.plural, namespace: '', name });
-  return { key, type: 'object.patch', body: { metadata: { labels: { [NAME_LABEL]: name } } } };
-}
-
 const protectNamespaces: Admission = {
   operations: ['DELETE'],
   validate({ id }) {
@@ -53,10 +46,9 @@ const protectNamespaces: Admission = {
 export function namespaceActor(apiService: KubeObject): ActorDefinition {
   const creation = createObject(serviceKind, apiService);
   const id = idOfKey(creation.key);
-  const missing = ({ metadata: { name, labels, deletionTimestamp } }: KubeObject, view: View): Write[] => {
+  const missing = ({ metadata: { name, deletionTimestamp } }: KubeObject, view: View): Write[] => {
     if (deletionTimestamp) return [];
     return [
-      ...(labels?.[NAME_LABEL] === name ? [] : [addNameLabel(name)]),
       ...missingDefaults(name, view),
       ...(name === id.namespace && !view.get(creation.key) ? [creation] : []),
     ];

@@ -140,7 +140,7 @@ export { outlineOf } from './upgrades/outline.ts';
 export { unmatchedInvokes } from './upgrades/possible-states.ts';
 export { checkPlaceholders, PLACEHOLDER } from './upgrades/printed-upgrades.ts';
 export { renameInvokes, renameTimers } from './upgrades/rename-invokes.ts';
-export { formerStates, renameStates } from './upgrades/rename-states.ts';
+export { renameStates } from './upgrades/rename-states.ts';
 export { reachableStates } from './visits/reachable.ts';
 export { checkUntil, reachedIn } from './visits/visits.ts';
 export { counted, storedWaits } from './waits/stored-waits.ts';

@@ -11,7 +11,6 @@ import { nodeUsage } from '../pod/usage.ts';
 import { type ActorDefinition, defineKind, readModel } from '../resources/index.ts';
 import { nodeEffects } from './effects.ts';
 import { NodeEvent } from './events.ts';
-import { nodeFields } from './former-names.ts';
 import { isHolder } from './holder.ts';
 import { LIVENESS, Liveness, type LivenessLimits } from './liveness.ts';
 import { nodeMachine } from './machine.ts';
@@ -31,7 +30,7 @@ export function nodeActor(podNetwork: string, limits: LivenessLimits = LIVENESS)
       ...nodeEffects,
       claimCidr: (params, scope) => nodeEffects.claimCidr({ ...params, podNetwork }, scope),
     },
-    upgrades: [nodeFields],
+    firstVersion: 2,
     status: nodeStatus,
     usage: nodeUsage,
     streamTargets: { import: (_verb, node, request) => importTarget(node, request) },

@@ -15,7 +15,6 @@ import type { State } from '../machines/index.ts';
 import type { Notify, SourceHost } from '../resources/index.ts';
 import type { NodeContext } from './context.ts';
 import { EvictionRateLimiter } from './eviction-rate-limiter.ts';
-import { nodeFields } from './former-names.ts';
 import { isContested } from './holder.ts';
 import { type LateNodes, lateNodesOf } from './late-nodes.ts';
 import { UnassignedPods } from './unassigned-pods.ts';
@@ -141,9 +140,7 @@ export class Liveness {
       }
       isWaiting ||=
         entry.record.actor.value === 'ready' && now - heartbeat.sinceAt >= BACKGROUND_SETTLE_MS / 2;
-      const { value, context } = entry.record.actor;
-      const state = { value, context: nodeFields.current(context) };
-      if (this.heartbeatEvent(entry.key, state) && this.host.owns(idOfKey(entry.key)))
+      if (this.heartbeatEvent(entry.key, entry.record.actor) && this.host.owns(idOfKey(entry.key)))
         this.due.add(entry.key);
     }
     for (const key of this.evictionLimiter.due().keys()) this.due.add(key);

@@ -7,12 +7,10 @@ import type { NodeReported, ReportAnswer } from '../../schemas/protocols/node.ts
 import { admitPriority } from '../admission/priority/admission.ts';
 import type { MachineRecord } from '../machines/index.ts';
 import { type AdmissionHost, type AdmissionRequest, defineKind } from '../resources/index.ts';
-import { upOnly } from '../runtime/index.ts';
 import type { PodContext } from './context.ts';
 import { evictPod } from './disruption/eviction.ts';
 import { podEffects } from './effects.ts';
 import { PodEvent } from './events.ts';
-import { podFields } from './former-names.ts';
 import { podMachine } from './machine.ts';
 import { needsReconcile, observePod, WATCHES } from './observe.ts';
 import { podPacking } from './packing.ts';
@@ -31,8 +29,7 @@ export const Pod = defineKind({
   needsReconcile,
   observe: observePod,
   effects: podEffects,
-  // COMPAT(0.2.0): version 2 differs only in its packing.
-  upgrades: [upOnly((record) => record), podFields],
+  firstVersion: 3,
   packing: podPacking,
   status: podStatus,
   statusOwnership: { clientFields: ['message', 'reason'], ownConditions: NODE_CONDITIONS },

@@ -11,7 +11,6 @@ import { timestamp } from '../../schemas/time.ts';
 import type { KindVerb } from '../resources/index.ts';
 import { type ActorRecord, decodeRecord, type View } from '../runtime/index.ts';
 import type { PodContext } from './context.ts';
-import { podFields } from './former-names.ts';
 import { type NodeTable, nodeTableOf } from './node-table.ts';
 import { disruptionBudgetsIn, PREEMPTION_DISABLED } from './preemption.ts';
 import { podInfoOf } from './scheduling/parse-pod.ts';
@@ -31,7 +30,7 @@ export const explainPlacement: KindVerb = async (id, _body, { bucket, view }): P
 
 function buildPlacementReport({ object, actor }: ActorRecord<Pod>, view: View): PlacementReport {
   const { name, namespace = '', uid = '' } = object.metadata;
-  const { hasUserNodeName, ...context } = podFields.current(actor.context);
+  const { hasUserNodeName, ...context } = actor.context as Partial<PodContext>;
   const table = nodeTableOf(view);
   const self = table.placed.get(keyOf({ plural: 'pods', namespace, name }));
   // Evaluate the pod as if it were unbound, and free to use any node unless the user set `nodeName`.

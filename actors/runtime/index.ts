@@ -145,6 +145,7 @@ export {
   type Cause,
   type CommittedFact,
   type DeferredEvent,
+  decodeEntry,
   decodeRecord,
   decodeTombstone,
   type EventMessage,
@@ -179,7 +180,6 @@ export {
   type StuckSource,
   type Visits,
 } from './store/record/record.ts';
-export { renameFields } from './store/record/rename-fields.ts';
 export type { MachineShape, Shape } from './store/record/shape.ts';
 export {
   inputPagesOf,
@@ -204,7 +204,6 @@ export {
   type RecordPacking,
   type RecordUpgrade,
   upgradeRecord,
-  upOnly,
   versionOf,
 } from './store/record/versions.ts';
 export { backlogLimits, type PastChange } from './store/view/backlog.ts';

@@ -6,14 +6,13 @@ import { Findings } from '../../schemas/findings.ts';
 import { sameJson } from '../../schemas/json.ts';
 import { serviceKind } from '../../schemas/service/kind.ts';
 import { invalid } from '../../schemas/validate.ts';
-import { formerStates } from '../machines/index.ts';
 import { type ActorDefinition, defineKind } from '../resources/index.ts';
 import { serviceAllocator } from './allocator.ts';
 import type { ServiceRanges } from './cluster-ranges.ts';
 import { serviceEffects } from './effects.ts';
 import { ServiceMessage } from './events.ts';
 import { checkServiceStatus, serviceStatus } from './load-balancer/assignment.ts';
-import { isPending, type ServiceContext, serviceMachine } from './machine.ts';
+import { serviceMachine } from './machine.ts';
 import { needsReconcile, observeService, WATCHES } from './observe.ts';
 import { addressPool, portPool } from './ranges.ts';
 
@@ -26,10 +25,7 @@ export function serviceActor(ranges: ServiceRanges, defaultPool?: string): Actor
     watches: WATCHES,
     needsReconcile,
     observe: observeService(ranges.network, defaultPool),
-    // COMPAT(0.1.0): converts the state names of stored records.
-    upgrades: [
-      formerStates<ServiceContext>({ present: (context) => (isPending(context) ? 'pending' : 'active') }),
-    ],
+    firstVersion: 2,
     effects: serviceEffects,
     status: ({ context }) => serviceStatus(context.object, context.balanced, context.moves?.last),
     admission: {

@@ -33,7 +33,7 @@ export interface ServiceContext {
 }
 
 /** True while a LoadBalancer Service has no external address, from the built-in load balancer or another. */
-export function isPending({ object: { spec, status }, balanced }: ServiceContext): boolean {
+function isPending({ object: { spec, status }, balanced }: ServiceContext): boolean {
   if (spec?.type !== 'LoadBalancer') return false;
   return usesBuiltInBalancer(spec) ? balanced?.address === undefined : !status?.loadBalancer?.ingress?.length;
 }

@@ -15,8 +15,8 @@ import { defaultStorageClassOf, type StorageClass } from '../../schemas/volume/s
 import { type ActorRecord, type Change, isChangeOf, type View } from '../runtime/index.ts';
 import { dataSourceKey } from './claim/data-source-key.ts';
 import type { PendingReason } from './claim/events.ts';
+import type { ClaimContext } from './claim/setup-machine.ts';
 import { CsiTable } from './csi-table.ts';
-import { claimFields } from './former-names.ts';
 import { FreeVolumes } from './free-volumes.ts';
 import { GroupIndex } from './group-index.ts';
 import { type Attachments, lostNodes } from './persistent-volume/attachments.ts';
@@ -257,7 +257,12 @@ export class StorageTable {
     if (!record) this.claims.delete(key);
     else {
       const { value, context } = record.actor;
-      const { pendingReason, selectedVolume, provisionPlan, failedOn = [] } = claimFields.current(context);
+      const {
+        pendingReason,
+        selectedVolume,
+        provisionPlan,
+        failedOn = [],
+      } = context as Partial<ClaimContext>;
       const object = record.object;
       this.claims.set(key, {
         key,
@@ -324,8 +329,7 @@ export class StorageTable {
 export const NO_CLASS = ' ';
 
 export function toStorageNode({ object: node, actor }: ActorRecord<Node>): StorageNode {
-  // COMPAT(0.3.0): version 1 of a Node's record has `heldAt`.
-  const { heldAt, grantedAt: registeredAt = heldAt }: NodeNameGrant & { heldAt?: number } = actor.context;
+  const { grantedAt: registeredAt }: NodeNameGrant = actor.context;
   const { name, labels = {}, annotations = {} } = node.metadata;
   const { conditions = [] } = node.status ?? {};
   return {

@@ -1,4 +1,4 @@
-// COMPAT(0.6.0): it reads format 5 only with these markers, and stored records have them. Add no other.
+// Format 5 has had these markers since 0.5.0. They are still written, because 0.11 needs them. Add no other.
 // The markers make 0.4.0 fail on such a record instead of misreading it. They carry no data. Pure.
 //
 //   Field                                    Stored as           So that 0.4.0

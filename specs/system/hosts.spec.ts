@@ -3,7 +3,7 @@
 // each acknowledged pod exists and runs once, and no deleted pod remains.
 
 import { Pod } from '../../actors/pod/actor.ts';
-import { type ActorRecord, decodeRecord, versionOf } from '../../actors/runtime/index.ts';
+import { type ActorRecord, decodeRecord, newestVersion, versionOf } from '../../actors/runtime/index.ts';
 import { decode } from '../../messaging/envelope.ts';
 import { shardOf } from '../../messaging/identity.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
@@ -184,7 +184,7 @@ async function storedVersions(): Promise<number[]> {
 /** The newer host has a new record version for pods, and writes it once all hosts can read it. */
 test('converges during a rolling upgrade of the hosts', async () => {
   await using work = churn('rolls');
-  const newer = 2 + Pod.upgrades!.length;
+  const newer = newestVersion(Pod) + 1;
   for (const host of plane.hosts) {
     // No host writes that version while any host cannot read it.
     expect(await storedVersions()).not.toContain(newer);

@@ -53,8 +53,8 @@ test.each(Object.entries(FORMER_NAMES))(
   (plural, expected) => {
     const replaced = RELEASED.filter((one) => one.plural === plural).flatMap((one) => {
       const { definition, key } = one;
-      const stored = definition.packing?.unpack(read(one)) ?? read(one);
-      const names = namesIn(upgradeRecord(stored, definition, key).actor.context);
+      const stored = definition.packing?.unpack(one.record) ?? one.record;
+      const names = namesIn(upgradeRecord(read(one), definition, key).actor.context);
       expect(names.filter((name) => expected.split(' ').includes(name))).toEqual([]);
       return namesIn(stored.actor.context).filter((name) => !names.includes(name));
     });
@@ -69,7 +69,7 @@ describe.each(RELEASED)('$key, stored as $state by $release', (one) => {
 
   test('is stored in the newest version without loss', () => {
     const newest = asStored(downgradeRecord(record, definition, newestVersion(definition)));
-    const { actor } = upgradeRecord(newest, definition, key);
+    const { actor } = upgradeRecord(decodeRecord(encode(newest), key), definition, key);
     expect({ ...actor, version: 0 }).toEqual({ ...record.actor, version: 0 });
   });
 

@@ -19,8 +19,7 @@ export interface Automount {
   readonly mounts: readonly (readonly [container: string, mount: VolumeMount])[];
 }
 
-// COMPAT(0.1.0): reads pods without `serviceAccountName`.
-/** Pods stored by Troupe 0.1.0 may name no account. */
+/** A template, and a pod that is not admitted yet, may name no account. */
 export function serviceAccountNameOf(spec: PodSpec | undefined): string {
   return spec?.serviceAccountName || DEFAULT_ACCOUNT;
 }

@@ -92,8 +92,7 @@ class Session {
     this.generation = scope.object.metadata.generation!;
     this.account = scope.object.spec!.account ?? last?.account;
     this.applied = last?.applied;
-    // COMPAT(0.4.0): its reports have no position.
-    this.position = last?.position ?? (last?.applied && { sequence: last.state?.last_seq ?? 0 });
+    this.position = last?.position;
     this.loss = last?.generation === this.generation ? last.loss : undefined;
     this.halts = last?.halts;
     this.exhausted = last?.exhausted;

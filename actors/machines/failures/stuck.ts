@@ -12,7 +12,7 @@ import {
   type ActorMessage,
   type ActorRecord,
   type Decision,
-  decodeRecord,
+  decodeEntry,
   hostMessage,
   OutsideWriter,
   type StuckCause,
@@ -176,8 +176,8 @@ export class StuckTracker {
     const { key } = this.owner.actor;
     const entry = await this.owner.host.bucket.get(key);
     if (entry?.operation !== 'put') return;
-    const { object, actor } = decodeRecord(entry.value, key);
-    const copy = await withInputs(this.owner.host.bucket, key, decodeRecord(entry.value, key));
+    const { object, actor } = decodeEntry(entry);
+    const copy = await withInputs(this.owner.host.bucket, key, decodeEntry(entry));
     try {
       upgradeRecord(copy, this.owner.definition, key);
     } catch (error) {

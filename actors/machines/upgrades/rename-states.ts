@@ -1,13 +1,12 @@
 // The record upgrade for a machine whose states were renamed, moved, merged or split.
 
 import { anyObject, arrayOf, checkDefinition, fields, mandatory, text } from '../../../schemas/options.ts';
-import {
-  type ActorRecord,
-  type RecordUpgrade,
-  type StoredChild,
-  type StoredSnapshot,
-  type StoredTimer,
-  upOnly,
+import type {
+  ActorRecord,
+  RecordUpgrade,
+  StoredChild,
+  StoredSnapshot,
+  StoredTimer,
 } from '../../runtime/index.ts';
 import { stateOf } from '../record/stored-machine.ts';
 import { pathsIn, renamingsOf, withRenamings } from './renamings.ts';
@@ -55,11 +54,6 @@ export function renameStates<Context>(options: Renaming<Context>): RecordUpgrade
       return { object, actor: { ...actor, context: Object.fromEntries(known) } };
     },
   };
-}
-
-/** Like {@link renameStates}, for names that are only read. */
-export function formerStates<Context>(up: StateMap<Context>): RecordUpgrade {
-  return upOnly((record) => renamed(record, up, undefined));
 }
 
 /** Renames within one machine: the root or a child. */

@@ -5,7 +5,6 @@
 import { disruptionBudgetKind } from '../../../schemas/disruption-budget.ts';
 import { stateOf } from '../../machines/index.ts';
 import { defineKind } from '../../resources/index.ts';
-import { budgetFields } from '../former-names.ts';
 import { budgetStatus, decideEviction } from './budget.ts';
 import { BudgetEvent, type DisruptionReply } from './events.ts';
 import { budgetMachine } from './machine.ts';
@@ -17,7 +16,7 @@ export const PodDisruptionBudget = defineKind({
   events: BudgetEvent,
   watches: WATCHES,
   observe: observePods,
-  upgrades: [budgetFields],
+  firstVersion: 2,
   status: budgetStatus,
   // The reply is computed from the record before the event, as the machine's decision was.
   reply: (event, record) => {

@@ -13,7 +13,6 @@ import { matches } from '../../../schemas/selector.ts';
 import { stateOf } from '../../machines/index.ts';
 import { finalizeRefusal, type KindVerb, type VerbHost } from '../../resources/index.ts';
 import { decodeRecord, objectRevisionOf } from '../../runtime/index.ts';
-import { budgetFields } from '../former-names.ts';
 import { type BudgetContext, decideEviction } from './budget.ts';
 import type { DisruptionReply } from './events.ts';
 import { budgetSelector, isPodReady } from './observe.ts';
@@ -183,7 +182,7 @@ async function decideDryRun(
 ): Promise<DisruptionReply> {
   const entry = await bucket.get(keyOf(id));
   if (entry?.operation !== 'put') return { granted: true };
-  const { context } = stateOf(budgetFields.up(decodeRecord(entry.value, entry.key)));
+  const { context } = stateOf(decodeRecord(entry.value, entry.key));
   return decideEviction(candidate, context as BudgetContext);
 }
 

@@ -9,7 +9,6 @@ import { sameJson } from '../../../schemas/json.ts';
 import type { ActorHandle, Decider } from '../behavior.ts';
 import {
   type CurrentRequest,
-  fromRequestIds,
   type Outcomes,
   outcomesAtRevision,
   pruneOutcomes,
@@ -22,7 +21,7 @@ import { withInputs } from '../store/pages/input-pages.ts';
 import { inStoredFormat } from '../store/record/format-7.ts';
 import {
   type ActorRecord,
-  decodeRecord,
+  decodeEntry,
   decodeTombstone,
   encodeRecord,
   encodeShared,
@@ -132,7 +131,7 @@ export class CachedRecord {
     if (!this.isInView) this.observeRevision(this.revision);
     let entry = await this.host.bucket.get(this.key);
     if (this.mayLoseWork(entry)) entry = await this.host.bucket.get(this.key, { confirmed: true });
-    let stored = entry?.operation === 'put' ? decodeRecord(entry.value, this.key) : undefined;
+    let stored = entry?.operation === 'put' ? decodeEntry(entry) : undefined;
     const pages = stored && inputPagesOf(stored);
     this.inputs = pages?.length ? new PagedInputs(this.host, this.key, pages) : undefined;
     if (this.inputs) stored = await withInputs(this.host.bucket, this.key, stored!);
@@ -225,14 +224,14 @@ export class CachedRecord {
   /** Stores the record in the newest version that every running host can read. Errors: those of {@link commit}. */
   async store(record: ActorRecord, current?: CurrentRequest): Promise<number> {
     const { host, key, codec } = this;
-    const version = codec.upgrades?.length ? this.versionToStore() : 1;
+    const version = codec.upgrades?.length ? this.versionToStore() : newestVersion(codec);
     const { object, actor } = downgradeRecord(record, codec, version);
     const large = codec.largeInputs?.({ object, actor });
     if (large) this.inputs ??= new PagedInputs(host, key);
     const pages = large && (await this.inputs!.write(large, this.revision));
     const recordWith = (outcomes: Outcomes | undefined): ActorRecord => ({
       object,
-      actor: Object.assign({}, actor, { outcomes, requests: undefined }),
+      actor: Object.assign({}, actor, { outcomes }),
     });
     let stored = recordWith(this.outcomesWith(current));
     const maxBytes = host.world.bus.maxPayloadBytes - HEADER_BYTES;
@@ -407,12 +406,10 @@ export class CachedRecord {
 }
 
 export function outcomesIn(
-  { value, revision, createdAt }: Entry,
+  { value, revision }: Entry,
   record: ActorRecord | undefined,
 ): Outcomes | undefined {
-  const { requests, outcomes } = record?.actor ?? { requests: undefined, ...decodeTombstone(value) };
-  // COMPAT(0.2.0): reads records that have `requests` instead of `outcomes`.
-  return requests ? fromRequestIds(requests, revision, createdAt) : outcomesAtRevision(outcomes, revision);
+  return outcomesAtRevision((record?.actor ?? decodeTombstone(value)).outcomes, revision);
 }
 
 /** An activation, as its deduplicator and its handling of faults use it. */

@@ -75,7 +75,7 @@ export class OutsideWriter {
     const record = await withInputs(host.bucket, key, decoded);
     const outcomes = this.outcomes(pruneOutcomes, isOutcomeOnly);
     const { object, actor } = stamped(record, isOutcomeOnly ? { id: this.message.id } : this.message);
-    const whole = { object, actor: { ...actor, requests: undefined, outcomes } };
+    const whole = { object, actor: { ...actor, outcomes } };
     const value = encodeRecord(inStoredFormat(whole));
     const revision = await this.write(value, (expected) => host.bucket.update(key, value, expected));
     void removeInputs(host, key, inputPagesOf(decoded));

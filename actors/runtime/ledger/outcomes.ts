@@ -290,13 +290,6 @@ export function stopsCopies(table: Outcomes | undefined, stamp: Stamp): boolean 
   return stamp.sequence < (sessionIn(table, stamp.session)?.floor ?? 0) || hasOutcome(table, stamp);
 }
 
-// COMPAT(0.2.0): converts stored request IDs to outcomes.
-/** Builds the table for a legacy record, which only lists the IDs of its last requests. */
-export function fromRequestIds(ids: readonly string[], revision: number, storedAtMs: number): Outcomes {
-  const { until } = requestEntry('key', '', storedAtMs);
-  return { keys: { [until!]: ids.map((id) => ` ${digestOf(id)}:${revision.toString(36)}`).join('') } };
-}
-
 function findStamp(table: Outcomes | undefined, stamp: Stamp, key: string): number | undefined {
   const { floor = 0, done = [] } = sessionIn(table, stamp.session) ?? {};
   let count = 0;

@@ -13,8 +13,6 @@ const states = derivedStates<EndpointsContext>()([
   { state: 'unavailable', guard: 'hasNoReadyAddresses' },
 ]);
 
-export const { stateFor } = states;
-
 export const endpointsMachine = setup({
   types: machineTypes<EndpointsContext, BackendsObserved>(),
   actions: kernelEffects,

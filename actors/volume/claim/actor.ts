@@ -2,7 +2,6 @@
 
 import { claimKind } from '../../../schemas/volume/claim.ts';
 import { defineKind } from '../../resources/index.ts';
-import { claimFields } from '../former-names.ts';
 import { admitClaimResize, admitDefaultStorageClass, warnOfSchedule } from './admission.ts';
 import { claimEffects } from './effects.ts';
 import { ClaimEvent } from './events.ts';
@@ -16,7 +15,7 @@ export const PersistentVolumeClaim = defineKind({
   machine: claimMachine,
   events: ClaimEvent,
   ...claimReconciliation,
-  upgrades: [claimFields],
+  firstVersion: 2,
   effects: claimEffects,
   status: claimStatus,
   statusOwnership: {

@@ -2,7 +2,6 @@
 
 import { volumeKind } from '../../../schemas/volume/persistent-volume.ts';
 import { defineKind } from '../../resources/index.ts';
-import { volumeFields } from '../former-names.ts';
 import { preserveClaimRef } from './admission.ts';
 import { volumeEffects } from './effects.ts';
 import { VolumeEvent } from './events.ts';
@@ -15,7 +14,7 @@ export const PersistentVolume = defineKind({
   machine: volumeMachine,
   events: VolumeEvent,
   ...volumeReconciliation,
-  upgrades: [volumeFields],
+  firstVersion: 2,
   effects: volumeEffects,
   status: volumeStatus,
   statusOwnership: { clientFields: ['message', 'reason'] },

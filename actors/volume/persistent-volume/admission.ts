@@ -3,7 +3,7 @@
 import type { AdmissionHost, AdmissionRequest } from '../../resources/index.ts';
 import { readPlainRecord } from '../../runtime/index.ts';
 import { volumeNameFor } from '../claim/object.ts';
-import { claimFields } from '../former-names.ts';
+import type { ClaimContext } from '../claim/setup-machine.ts';
 import { claimKey } from '../pod-claims.ts';
 import { volumeSpecOf } from './object.ts';
 
@@ -18,7 +18,7 @@ export async function preserveClaimRef(
   const claim = (await readPlainRecord(bucket, { plural: 'persistentvolumeclaims', namespace, name }))
     ?.record;
   if (claim?.object.metadata.uid !== oldRef.uid) return;
-  const { boundVolume, selectedVolume, provisionPlan } = claimFields.current(claim.actor.context);
+  const { boundVolume, selectedVolume, provisionPlan } = claim.actor.context as Partial<ClaimContext>;
   const { spec } = claim.object;
   // The volume that the claim is binding, is bound to, or is provisioning.
   const volumeName =

@@ -2,7 +2,6 @@
 
 import { snapshotContentKind } from '../../../schemas/volume/snapshot-content.ts';
 import { defineKind } from '../../resources/index.ts';
-import { contentFields } from '../former-names.ts';
 import { contentReconciliation } from '../snapshot/observe.ts';
 import { contentEffects } from './effects.ts';
 import { ContentEvent } from './events.ts';
@@ -14,7 +13,7 @@ export const VolumeSnapshotContent = defineKind({
   machine: contentMachine,
   events: ContentEvent,
   ...contentReconciliation,
-  upgrades: [contentFields],
+  firstVersion: 2,
   effects: contentEffects,
   status: contentStatus,
   reply: contentReply,

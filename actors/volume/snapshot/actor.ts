@@ -2,7 +2,6 @@
 
 import { snapshotKind } from '../../../schemas/volume/snapshot.ts';
 import { defineKind } from '../../resources/index.ts';
-import { snapshotFields } from '../former-names.ts';
 import { snapshotEffects } from './effects.ts';
 import { SnapshotEvent } from './events.ts';
 import { snapshotMachine } from './machine.ts';
@@ -14,7 +13,7 @@ export const VolumeSnapshot = defineKind({
   machine: snapshotMachine,
   events: SnapshotEvent,
   ...snapshotReconciliation,
-  upgrades: [snapshotFields],
+  firstVersion: 2,
   effects: snapshotEffects,
   status: snapshotStatus,
 });

@@ -7,10 +7,10 @@ import type { SnapshotClass } from '../../../schemas/volume/snapshot-class.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import { type ActorRecord, type Change, isChangeOf, type View } from '../../runtime/index.ts';
 import type { PendingReason } from '../claim/events.ts';
-import { snapshotFields } from '../former-names.ts';
 import { GroupIndex } from '../group-index.ts';
 import { claimKey } from '../pod-claims.ts';
 import type { ObservedContent } from './events.ts';
+import type { SnapshotContext } from './machine.ts';
 
 export const SNAPSHOT_PLURALS = [
   'volumesnapshotclasses',
@@ -111,7 +111,7 @@ export class SnapshotTable {
     const object = record?.object;
     if (!record || !object) this.snapshots.delete(key);
     else {
-      const { pendingReason, contentStatus } = snapshotFields.current(record.actor.context);
+      const { pendingReason, contentStatus } = record.actor.context as Partial<SnapshotContext>;
       this.snapshots.set(key, {
         key,
         object,

@@ -1,13 +1,11 @@
 // Defines the CronJob kind from its machine, events, effects and status.
 
 import { type CronJobStatus, cronJobKind } from '../../../schemas/workload/cron-job.ts';
-import { renameStates } from '../../machines/index.ts';
 import { defineKind } from '../../resources/index.ts';
 import { limitReplicas, timestamp } from '../toolkit.ts';
 import { cronJobEffects } from './effects.ts';
 import { CronMessage } from './events.ts';
-import { cronJobFields, withCurrentNames } from './former-names.ts';
-import { cronJobMachine, stateFor } from './machine.ts';
+import { cronJobMachine } from './machine.ts';
 import { jobKind, jobSummary, observeJobs } from './observe.ts';
 import type { CronContext } from './plan.ts';
 
@@ -17,14 +15,7 @@ export const CronJob = defineKind({
   events: CronMessage,
   owns: [{ kind: jobKind, summary: jobSummary }],
   observe: observeJobs,
-  // COMPAT(0.1.0): converts the state names of stored records.
-  upgrades: [
-    renameStates({
-      up: { working: 'syncing', resting: (context: object) => stateFor(withCurrentNames(context)) },
-      down: { syncing: 'working', waiting: 'resting', active: 'resting', suspended: 'resting' },
-    }),
-    cronJobFields,
-  ],
+  firstVersion: 3,
   effects: cronJobEffects,
   status: cronJobStatus,
   admission: limitReplicas('spec.jobTemplate.spec.parallelism'),

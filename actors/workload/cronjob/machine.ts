@@ -19,8 +19,6 @@ const states = derivedStates<CronContext>()([
   { state: 'waiting', guard: 'hasNoActiveJobs' },
 ]);
 
-export const { stateFor } = states;
-
 const writes = pendingWrites(states, 'syncing', {
   createJob: ({ jobToCreate, lastScheduledAt }) => ({ jobToCreate, lastScheduledAt }),
   deleteJobs: ({ jobsToDelete }) => ({ jobs: jobsToDelete }),

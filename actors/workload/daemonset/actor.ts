@@ -7,7 +7,7 @@ import type { PerformEffect, State } from '../../machines/index.ts';
 import { defineKind } from '../../resources/index.ts';
 import { createWorkloadPods, deleteWorkloadPods } from '../pods.ts';
 import { ControllerMessage } from '../revisioned-set/events.ts';
-import { controllerMachine, controllerUpgrades } from '../revisioned-set/machine.ts';
+import { controllerMachine } from '../revisioned-set/machine.ts';
 import { adoption, OWNS } from '../revisioned-set/observe.ts';
 import { nodeChanges, observePods } from './observe.ts';
 import { strategy } from './plan.ts';
@@ -31,7 +31,7 @@ export const DaemonSet = defineKind({
   owns: OWNS,
   watches: [adoption.orphans, nodeChanges],
   observe: observePods,
-  upgrades: controllerUpgrades(strategy),
+  firstVersion: 3,
   effects: { createPods: createDaemonPods, deletePods: deleteWorkloadPods },
   status: (state: State) => daemonStatus(state),
 });

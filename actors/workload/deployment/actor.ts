@@ -2,13 +2,11 @@
 
 import { deploymentKind } from '../../../schemas/workload/deployment.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
-import { formerStates } from '../../machines/index.ts';
 import { defineKind } from '../../resources/index.ts';
-import { deploymentFields } from '../former-names.ts';
 import { limitReplicas } from '../limits.ts';
 import { deploymentEffects } from './effects.ts';
 import { DeploymentMessage } from './events.ts';
-import { deploymentMachine, stateFor } from './machine.ts';
+import { deploymentMachine } from './machine.ts';
 import { adoption, observeSets, setSummary } from './observe.ts';
 import { deploymentStatus } from './status.ts';
 
@@ -19,11 +17,7 @@ export const Deployment = defineKind({
   owns: [{ kind: replicaSetKind, summary: setSummary }],
   watches: [adoption.orphans],
   observe: observeSets,
-  // COMPAT(0.1.0): converts the state names of stored records.
-  upgrades: [
-    formerStates({ working: 'scaling', resting: deploymentFields.reading(stateFor) }),
-    deploymentFields,
-  ],
+  firstVersion: 3,
   effects: deploymentEffects,
   status: deploymentStatus,
   statusOwnership: { ownConditions: ['Available', 'Progressing', 'ReplicaFailure'] },

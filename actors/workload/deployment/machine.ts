@@ -42,8 +42,6 @@ const states = derivedStates<DeploymentContext>()([
   { state: 'progressing', guard: 'isRollingOut' },
 ]);
 
-export const { stateFor } = states;
-
 const writes = pendingWrites(states, 'scaling', {
   createSet: ({ setToCreate }) => ({ setToCreate }),
   scaleSets: ({ scaleRequests }) => ({ scaleRequests }),

@@ -11,7 +11,6 @@ import { type DependentsOutdated, type ObserveScope, summarize } from '../../res
 import type { ViewEntry } from '../../runtime/index.ts';
 import { type Adoptable, Adoption } from '../adoption.ts';
 import { requeueAfter } from '../back-off.ts';
-import { replicaSetFields } from '../former-names.ts';
 import type { SetContext } from '../replicaset/plan.ts';
 import type { DeploymentObserved, ObservedReplicaSet } from './events.ts';
 import type { DeploymentContext } from './plan.ts';
@@ -71,7 +70,10 @@ function toObservedEvent(
 function summarizeReplicaSet({ record }: ViewEntry<ReplicaSet>): ReplicaSetSummary {
   const { metadata, spec } = record.object;
   const { name, uid = '', labels = {}, annotations = {}, creationTimestamp = '' } = metadata;
-  const { counts, podsToCreate, lastScaleRequest, failure } = replicaSetFields.current(record.actor.context);
+  const { counts, podsToCreate, lastScaleRequest, failure } = record.actor.context as Omit<
+    SetContext,
+    'object'
+  >;
   const numberIn = (annotation: string) => Number.parseInt(annotations[annotation] ?? '', 10);
   const [desired, maxReplicas] = [numberIn(DESIRED_REPLICAS_ANNOTATION), numberIn(MAX_REPLICAS_ANNOTATION)];
   const { replicas: specReplicas = 1, template, minReadySeconds = 0 } = spec!;

@@ -2,13 +2,11 @@
 
 import { podKind } from '../../../schemas/pod/kind.ts';
 import { jobKind } from '../../../schemas/workload/job.ts';
-import { formerStates } from '../../machines/index.ts';
 import { defineKind } from '../../resources/index.ts';
-import { jobFields } from '../former-names.ts';
 import { limitReplicas } from '../limits.ts';
 import { jobEffects } from './effects.ts';
 import { JobMessage } from './events.ts';
-import { jobMachine, stateFor } from './machine.ts';
+import { jobMachine } from './machine.ts';
 import { adoption, observePods, podSummary } from './observe.ts';
 import { jobStatus } from './status.ts';
 
@@ -19,8 +17,7 @@ export const Job = defineKind({
   owns: [{ kind: podKind, summary: podSummary }],
   watches: [adoption.orphans],
   observe: observePods,
-  // COMPAT(0.1.0): converts the state names of stored records.
-  upgrades: [formerStates({ working: 'scaling', resting: jobFields.reading(stateFor) }), jobFields],
+  firstVersion: 3,
   effects: jobEffects,
   status: jobStatus,
   statusOwnership: {

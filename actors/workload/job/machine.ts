@@ -35,8 +35,6 @@ const states = derivedStates<JobContext>()([
   { state: 'running', guard: 'isActive' },
 ]);
 
-export const { stateFor } = states;
-
 const writes = pendingWrites(states, 'scaling', {
   createPods: (context) => ({ pods: trackedPodsNamed(context, context.podsToCreate) }),
   deletePods: ({ podsToDelete }) => ({ pods: podsToDelete }),

@@ -4,13 +4,11 @@
 import { podKind } from '../../../schemas/pod/kind.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import { replicationControllerKind } from '../../../schemas/workload/replication-controller.ts';
-import { formerStates } from '../../machines/index.ts';
 import { defineKind, type KindOptions } from '../../resources/index.ts';
-import { replicaSetFields } from '../former-names.ts';
 import { limitReplicas } from '../limits.ts';
 import { createWorkloadPods, deleteWorkloadPods, podFromTemplate } from '../pods.ts';
 import { SetMessage } from './events.ts';
-import { replicaSetMachine, stateFor } from './machine.ts';
+import { replicaSetMachine } from './machine.ts';
 import { adoption, countedFields, observePods } from './observe.ts';
 import { buildReplicaSetStatus } from './status.ts';
 
@@ -43,7 +41,7 @@ export const ReplicationController = defineKind({
     return status;
   },
   admission: limitReplicas(),
-  upgrades: [replicaSetFields],
+  firstVersion: 2,
 });
 
 export const ReplicaSet = defineKind({
@@ -51,9 +49,5 @@ export const ReplicaSet = defineKind({
   schema: replicaSetKind,
   status: buildReplicaSetStatus,
   admission: limitReplicas(),
-  // COMPAT(0.1.0): converts the state names of stored records.
-  upgrades: [
-    formerStates({ working: 'scaling', resting: replicaSetFields.reading(stateFor) }),
-    replicaSetFields,
-  ],
+  firstVersion: 3,
 });

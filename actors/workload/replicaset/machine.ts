@@ -24,8 +24,6 @@ const states = derivedStates<SetContext>()([
   { state: 'progressing', guard: 'isWaitingForPods' },
 ]);
 
-export const { stateFor } = states;
-
 const writes = pendingWrites(states, 'scaling', {
   createPods: ({ podsToCreate }) => ({ names: podsToCreate }),
   deletePods: ({ podsToDelete }) => ({ pods: podsToDelete }),

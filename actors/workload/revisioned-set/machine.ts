@@ -2,11 +2,9 @@
 // specifies.
 
 import { type AnyStateMachine, enqueueActions, setup } from 'xstate';
-import { effect, formerStates } from '../../machines/index.ts';
+import { effect } from '../../machines/index.ts';
 import { derivedStates, kernelEffects, machineTypes, type WithContext } from '../../resources/index.ts';
-import type { RecordUpgrade } from '../../runtime/index.ts';
 import { recordRefusal } from '../back-off.ts';
-import { controllerFields } from '../former-names.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import { addedEntries } from '../pods.ts';
 import { rolloutComplete } from '../rollout.ts';
@@ -35,15 +33,6 @@ function statesOf(strategy: ControllerStrategy) {
     { state: 'failing', guard: 'isCreationRefused', when: ({ refusal }) => !!refusal },
     { state: 'progressing', guard: 'isRollingOut' },
   ]);
-}
-
-export function controllerUpgrades(strategy: ControllerStrategy): RecordUpgrade[] {
-  // COMPAT(0.1.0): converts the state names of stored records.
-  const states = formerStates({
-    working: 'scaling',
-    resting: controllerFields.reading(statesOf(strategy).stateFor),
-  });
-  return [states, controllerFields];
 }
 
 function setupFor(strategy: ControllerStrategy) {

@@ -5,7 +5,7 @@ import type { State } from '../../machines/index.ts';
 import { defineKind } from '../../resources/index.ts';
 import { limitReplicas } from '../limits.ts';
 import { ControllerMessage } from '../revisioned-set/events.ts';
-import { controllerMachine, controllerUpgrades } from '../revisioned-set/machine.ts';
+import { controllerMachine } from '../revisioned-set/machine.ts';
 import { adoption, OWNS } from '../revisioned-set/observe.ts';
 import { statefulEffects } from './effects.ts';
 import { observePods } from './observe.ts';
@@ -19,7 +19,7 @@ export const StatefulSet = defineKind({
   owns: OWNS,
   watches: [adoption.orphans],
   observe: observePods,
-  upgrades: controllerUpgrades(strategy),
+  firstVersion: 3,
   effects: statefulEffects,
   status: (state: State) => statefulStatus(state),
   admission: limitReplicas(),

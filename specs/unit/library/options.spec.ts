@@ -21,8 +21,7 @@ test('new Client takes the fields of a world or of another client', () => {
 });
 
 test('defineActor knows the options of every built-in kind', () => {
-  // Their upgrades have further methods, from a helper that is not public.
-  for (const one of DEFINITIONS) expect(troupe.defineActor({ ...one, upgrades: [] }).kind).toBe(one.kind);
+  for (const one of DEFINITIONS) expect(troupe.defineActor({ ...one }).kind).toBe(one.kind);
 });
 
 test.each<[object, string]>([

@@ -1,8 +1,9 @@
 // The states, facts and messages of workloads and Services, as a NATS subscriber sees them.
 import { DEFINITIONS } from '../../../actors/host.ts';
 import { factsForStatusChange } from '../../../actors/pod/status-facts.ts';
-import { upgradeRecord } from '../../../actors/runtime/index.ts';
+import { decodeRecord } from '../../../actors/runtime/index.ts';
 import { startCluster } from '../../../index.ts';
+import { encode } from '../../../messaging/envelope.ts';
 import { daemonSet, deployment, job, statefulSet, template } from '../../support/workloads.ts';
 
 const images = {
@@ -134,8 +135,12 @@ test.each(['deployment', 'replicaset', 'daemonset', 'statefulset', 'job', 'cronj
   (name) => {
     const definition = DEFINITIONS.find(({ kind }) => kind.singular === name)!;
     const deadlines = { [`xstate.after.20000.${name}.working`]: 5 };
-    const stored: any = { object: {}, actor: { value: 'working', context: {}, deadlines } };
-    const record = upgradeRecord(stored, definition, 'key');
+    const { apiVersion, kind, plural } = definition.kind;
+    const stored = {
+      object: { apiVersion, kind, metadata: {} },
+      actor: { value: 'working', context: {}, deadlines },
+    };
+    const record = decodeRecord(encode(stored), `${plural}.default.web`);
     const timers = definition.machine.states[record.actor.value as string]!.after.map(
       ({ eventType }) => eventType,
     );

@@ -6,7 +6,7 @@
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { ViewEntry } from '../../../runtime/index.ts';
 import { isParked } from '../../binding.ts';
-import { podFields } from '../../former-names.ts';
+import type { PodContext } from '../../context.ts';
 import { podInfoOf } from '../parse-pod.ts';
 import type { PodInfo } from '../pod-info.ts';
 import { QUEUEING_HINTS } from '../queueing-hints.ts';
@@ -40,7 +40,7 @@ export class QueuedPod {
 
   constructor({ key, revision, record }: ViewEntry<Pod>, before: QueuedPod | undefined) {
     const { object, actor } = record;
-    const context = podFields.current(actor.context);
+    const context = actor.context as Partial<PodContext>;
     const { nodeRefusals = {}, queueingHints, attempts = 0 } = context;
     const { priority, preemptionPolicy } = podPriorityOf(object);
     this.key = key;

@@ -6,6 +6,9 @@ import { decode, encode, encodeText } from '../../../../messaging/envelope.ts';
 import type { WorkFailure } from '../../../../messaging/history.ts';
 import type { ObjectKey } from '../../../../messaging/identity.ts';
 import type { Entry, Headers } from '../../../../messaging/ports.ts';
+import { migrateRecord } from '../../../../migrations/records/migrate-record.ts';
+import { withRequestOutcomes } from '../../../../migrations/records/request-ids.ts';
+import type { StoredRecord } from '../../../../migrations/records/stored-record.ts';
 import { type ErrorCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { DeliveryResult } from '../../ledger/deliveries.ts';
 import type { Outcomes } from '../../ledger/outcomes.ts';
@@ -50,9 +53,6 @@ export interface ActorState<Context = Record<string, unknown>> extends MachineFi
   readonly traceparent?: string;
   /** The outcomes of recent requests. */
   readonly outcomes?: Outcomes;
-  // COMPAT(0.2.0): stored field that `outcomes` replaces.
-  /** @deprecated Only read: the IDs of the last requests, in a record that has no `outcomes`. */
-  readonly requests?: readonly string[];
   /** The highest fence received from each sender. */
   readonly fences?: Readonly<Record<string, number>>;
   readonly quarantine?: Quarantine;
@@ -544,7 +544,7 @@ export function encodeShared(
   return fits ? value : undefined;
 }
 
-/** Reads a stored value, without the inputs that are in pages; throws INTERNAL when it is not a record. */
+/** Reads a value of any release in today's format, without its paged inputs. Throws INTERNAL if it is no record. */
 export function decodeRecord<Plural extends string>(
   value: Uint8Array,
   key: ObjectKey<Plural>,
@@ -567,10 +567,13 @@ export function decodeRecord<Plural extends string>(
     actor.version -= FORMAT_7_OFFSET;
     if (actor.version === 1) delete actor.version;
   }
-  if ('shared' in record) return { object: record.object, actor: record.actor } as RecordOf<Plural>;
-  // COMPAT(0.3.0): a pod's record can end with `outline` and `outlineAt`, a copy of some of its fields. They are not
-  // stored again, because the copy would be outdated.
-  return ('outline' in record ? { object: record.object, actor: record.actor } : record) as RecordOf<Plural>;
+  const whole = 'shared' in record ? { object: record.object, actor: record.actor } : record;
+  return migrateRecord(whole as StoredRecord, key) as RecordOf<Plural>;
+}
+
+/** Like {@link decodeRecord}, with the steps that need the commit's revision and time. A writer must use this. */
+export function decodeEntry(entry: Entry): ActorRecord {
+  return withRequestOutcomes(decodeRecord(entry.value, entry.key) as StoredRecord, entry) as ActorRecord;
 }
 
 /** JSON in printable ASCII. */
@@ -593,9 +596,9 @@ export function isErasure({ operation, value }: Entry): boolean {
 }
 
 /** Undefined for a tombstone, and for a foreign value, which the view also treats as absent. */
-export function recordIn({ key, value, operation }: Entry): ActorRecord | undefined {
+export function recordIn(entry: Entry): ActorRecord | undefined {
   try {
-    return operation === 'put' ? decodeRecord(value, key) : undefined;
+    return entry.operation === 'put' ? decodeEntry(entry) : undefined;
   } catch {
     return undefined;
   }

@@ -26,6 +26,8 @@ export interface RecordPacking {
 export interface RecordCodec {
   /** These migrations convert stored records in order, the first from version 1 to 2. Default: none. */
   readonly upgrades?: readonly RecordUpgrade[];
+  /** @internal The version that `upgrades` start from. `decodeRecord` converts earlier ones. Default: 1. */
+  readonly firstVersion?: number;
   /** Applies to the records that are stored in the newest version. */
   readonly packing?: RecordPacking;
   /** The kind's code may modify a record after its commit, so the runtime neither shares nor compares its objects. */
@@ -42,22 +44,21 @@ export interface RecordCodec {
 export type ReadableVersions = Readonly<Record<string, number>>;
 
 /** The record version that the kind's code uses. */
-export function newestVersion({ upgrades = [] }: RecordCodec): number {
-  return 1 + upgrades.length;
-}
-
-/** An upgrade of a built-in kind to a version that every release reads which may run beside this one. */
-export function upOnly(up: RecordUpgrade['up']): RecordUpgrade {
-  return { up } as RecordUpgrade;
+export function newestVersion({ firstVersion = 1, upgrades = [] }: RecordCodec): number {
+  return firstVersion + upgrades.length;
 }
 
 /** The oldest record version that the kind's code can write. Users' upgrades of 0.4.0 can lack `down` too. */
-export function oldestVersion({ upgrades = [] }: RecordCodec): number {
-  return 2 + upgrades.findLastIndex(({ down }) => typeof down !== 'function');
+export function oldestVersion({ firstVersion = 1, upgrades = [] }: RecordCodec): number {
+  return firstVersion + 1 + upgrades.findLastIndex(({ down }) => typeof down !== 'function');
 }
 
 export function versionOf({ actor }: ActorRecord): number {
   return actor.version ?? 1;
+}
+
+function upgradesFrom(version: number, { firstVersion = 1, upgrades = [] }: RecordCodec): RecordUpgrade[] {
+  return upgrades.slice(Math.max(0, version - firstVersion));
 }
 
 /** Upgrades a stored record to the newest version. Errors: `UNAVAILABLE` if a newer Troupe wrote it. */
@@ -71,7 +72,7 @@ export function upgradeRecord(record: ActorRecord, codec: RecordCodec, key: stri
         `reads up to ${newest}: a newer host is required`,
     );
   }
-  const steps = (codec.upgrades ?? []).slice(version - 1);
+  const steps = upgradesFrom(version, codec);
   return steps.reduce((older, { up }) => up(older), codec.packing?.unpack(record) ?? record);
 }
 
@@ -88,7 +89,7 @@ export function inNewestVersion(
 
 /** Returns the stored form of a record in `version`, which is not the newest while some host cannot read that. */
 export function downgradeRecord(record: ActorRecord, codec: RecordCodec, version: number): ActorRecord {
-  const steps = (codec.upgrades ?? []).slice(version - 1).reverse();
+  const steps = upgradesFrom(version, codec).reverse();
   const packed = steps.length === 0 ? codec.packing?.pack(record) : undefined;
   const { object, actor } = packed ?? steps.reduce((newer, { down }) => down(newer), record);
   const stored = version > 1 ? version : undefined;
