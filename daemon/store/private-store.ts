@@ -6,6 +6,7 @@ import { mkdir, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
 import { diskSpace } from '../../messaging/nats-server/disk-space.ts';
 import { syncPath, syncTree } from '../../messaging/nats-server/durable-file.ts';
+import { snapshotWithoutRevived } from '../../migrations/store/revived.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { isReplicated } from '../members/list.ts';
 import { changeStore, startPrevious } from '../members/store-change.ts';
@@ -37,7 +38,6 @@ import { checkIsStandalone, type PrivateStore, streamFolder, withMaintenanceServ
 import { clusterKey, existingBucket } from './object-stream.ts';
 import { ReplacedStores } from './replaced-stores.ts';
 import { missingStreams, type RestoreOptions, replaceStreams, verifyStreams } from './restore-streams.ts';
-import { snapshotWithoutRevived } from './revived.ts';
 import type { SavedStream, Transfer } from './saved-stream.ts';
 import { removeAbandonedChecks } from './scratch-directory.ts';
 import { loadSnapshot, type Snapshot, takeSnapshot } from './snapshot.ts';

@@ -14,7 +14,7 @@ const ROOT = resolve(import.meta.dirname, '../..');
 const LAYERS = [
   'schemas',
   'browser',
-  'messaging',
+  'messaging|migrations/store',
   'migrations/records',
   'actors/runtime',
   'client',
@@ -36,7 +36,7 @@ const LAYERS = [
   'drivers',
   'drivers/computer',
   'gateway',
-  'daemon|migrations',
+  'daemon|migrations|migrations/store/revived',
   'dashboard/model',
   'dashboard/server',
   'dashboard',

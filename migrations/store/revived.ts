@@ -1,12 +1,12 @@
 // COMPAT(0.4.0): it kept no removal list, so a crash of nats-server can have brought deleted objects back. In a private
 // store the checkpoint proves it: their keys did not exist at a later revision.
 import { readMark } from '../../actors/runtime/index.ts';
+import type { Checkpoint } from '../../daemon/store/checkpoint.ts';
+import { findLoss, listed } from '../../daemon/store/damage.ts';
+import { existingBucket, type StoreAccess } from '../../daemon/store/object-stream.ts';
+import { readUntilCurrent, type Snapshot, takeSnapshot } from '../../daemon/store/snapshot.ts';
 import { REMOVALS_PREFIX } from '../../messaging/buckets.ts';
 import type { Bucket } from '../../messaging/ports.ts';
-import type { Checkpoint } from './checkpoint.ts';
-import { findLoss, listed } from './damage.ts';
-import { existingBucket, type StoreAccess } from './object-stream.ts';
-import { readUntilCurrent, type Snapshot, takeSnapshot } from './snapshot.ts';
 
 /** Takes a snapshot without such objects. If nothing else is wrong, it also deletes them from the store. */
 export async function snapshotWithoutRevived(
