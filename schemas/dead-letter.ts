@@ -180,12 +180,6 @@ export function isRetried({ spec }: DeadLetter): boolean {
   return spec?.code !== 'FORBIDDEN' && spec?.final === undefined && !mayBeAnswered && !spec?.partOf;
 }
 
-// COMPAT(0.6.0): it stores neither the sender of a failed call nor the UID of its receiver.
-/** True if it can be from its receiver's own timer or schedule, or from another actor. */
-export function hasUnknownSender({ origin, release, sender, receiver }: DeadLetterSpec): boolean {
-  return origin === 'actor' && release !== undefined && (sender ?? receiver?.uid) === undefined;
-}
-
 /** The names of the dead letters that hold the event of this one, in order. */
 export function partNames(name: string, parts = 0): string[] {
   return Array.from({ length: Math.min(parts, MAX_PARTS) }, (_, index) => `${name}-${index + 1}`);

@@ -105,7 +105,6 @@ export {
 export {
   digestIfIdle,
   hasFailed,
-  isUnlistedFailure,
   type MachineRecord,
   messageOf,
   needsActivation,

@@ -2,6 +2,7 @@
 // recreated if the servers lose them.
 import type { Bucket, World } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
+import { recordEarlierRemovals } from '../../migrations/store/removal-list.ts';
 import { type ClusterSettings, ensureCluster, objectBucket, readMark } from '../runtime/index.ts';
 import { type LimitOverrides, resolveLimits } from './limits.ts';
 
@@ -41,15 +42,6 @@ export async function openBuckets(
   // After a failure the caller closes the connection, on which the others would keep retrying.
   await Promise.allSettled(opening);
   const [leases, events, settings] = await Promise.all(opening);
-  if (objects.recordRemovals) await recordEarlierRemovals(objects, world);
+  if (objects.recordRemovals) await recordEarlierRemovals(objects, readMark, world);
   return { buckets: { objects, leases, events }, settings };
-}
-
-/** COMPAT(0.4.0): it removed tombstones without recording their values as removed. The compactor tries again. */
-async function recordEarlierRemovals(objects: Bucket, { trace }: World): Promise<void> {
-  try {
-    await objects.recordRemovals?.((await readMark(objects)).tombstoneRevision, new Set());
-  } catch (error) {
-    trace.log('warn', 'earlier removals are not recorded yet', { message: String(error) });
-  }
 }

@@ -1,11 +1,12 @@
 // The terms under which the index finds the objects of custom kinds and dead letters
 // (docs/decisions/0083-index.md).
 
+import { isUnlistedFailure } from '../../migrations/records/failed-machines.ts';
 import { stuckConditionOf } from '../../schemas/custom/stuck.ts';
 import { type DeadLetter, deadLetterKind } from '../../schemas/dead-letter.ts';
 import { fieldText } from '../../schemas/field-selector.ts';
 import type { ObjectMeta } from '../../schemas/object.ts';
-import { isUnlistedFailure, needsActivation, shapeText } from '../machines/index.ts';
+import { needsActivation, shapeText } from '../machines/index.ts';
 import { GC_TERM, type IndexRules, STUCK_TERM, type View, WAKE_TERM, wakeTerms } from '../runtime/index.ts';
 import { fieldTerm, indexedFields } from './definition/indexed-fields.ts';
 import { letterTerms } from './operations/letter-queue.ts';
@@ -25,7 +26,6 @@ export function indexRules(view: View): IndexRules {
       return terms;
     },
     schemas: () => indexed.schemas,
-    // COMPAT(0.5.0): it does not wake a failed machine. The first audit adds the entry.
     isLaterTerm: (record, term) => term === WAKE_TERM && isUnlistedFailure(record),
     shapeText,
   };

@@ -8,9 +8,10 @@ import { HEADER, isReply } from '../../messaging/envelope.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import { appliedWithoutResult, wasApplied, wasFinal } from '../../messaging/outcome.ts';
 import { summaryOf } from '../../messaging/telemetry/summary.ts';
+import { publicResult } from '../../migrations/records/handler-results.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { publicException, publicResult, wantsExceptionAsReply } from './exceptions.ts';
+import { HIDDEN, publicException, wantsExceptionAsReply } from './exceptions.ts';
 import type { UncheckedEvent } from './options.ts';
 import type { Services } from './parts.ts';
 import { DEFAULT_WAIT_MS } from './requests.ts';
@@ -150,7 +151,9 @@ async function ask(
   const { value, headers } = answer;
   if (isReply(value) && value.isTicket) throw appliedWithoutResult('its first attempt had until');
   if (isReply(value))
-    return new JsonResponse({ reply: isCall ? publicResult(value.value, settings) : value.value });
+    return new JsonResponse({
+      reply: isCall ? publicResult(value.value, settings.hideExceptions, HIDDEN) : value.value,
+    });
   try {
     const revision = Number(headers[HEADER.revision]);
     const read = records().withObject(keyOf(target.id), value as KubeObject, revision);

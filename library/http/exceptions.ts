@@ -6,7 +6,7 @@ import { ERRORS, hasCode } from '../../schemas/errors.ts';
 import { QUOTING_CODES } from '../actors/handlers/errors.ts';
 import type { Settings, UncheckedEvent } from './options.ts';
 
-const HIDDEN = { name: 'Error', message: ERRORS.STEP_FAILED.about };
+export const HIDDEN = { name: 'Error', message: ERRORS.STEP_FAILED.about };
 
 export function wantsExceptionAsReply({ call, throws }: UncheckedEvent): boolean {
   return typeof call === 'string' && !throws;
@@ -19,10 +19,4 @@ export function publicException(error: unknown, { hideExceptions }: Settings): C
   // COMPAT(0.6.0): the outcomes that it stores lack `quotesOtherActor`.
   const isPassedOn = name === 'TroupeError' && QUOTING_CODES.includes(Object(fields).code);
   return hideExceptions || quotesOtherActor || isPassedOn ? HIDDEN : { name, message: error.message };
-}
-
-// COMPAT(0.4.0): a result that it has stored has only the name and the message of an exception.
-export function publicResult(result: unknown, { hideExceptions }: Settings): unknown {
-  const { call, error } = Object(result) as Partial<CallResult>;
-  return error && (hideExceptions || error.name === 'TroupeError') ? { call, error: HIDDEN } : result;
 }

@@ -38,8 +38,7 @@ export interface StoredPosition {
   readonly revision: number;
 }
 
-// COMPAT(0.6.0): it does not read the list of refused actors. So the stored `revision` stays before their commits, from
-// where it delivers them, and `listed` has the position. It keeps that field until it starts a rebuild.
+/** While actors are refused, the stored `revision` stays before their commits, and `listed` has the position. */
 type StoredStatus = Omit<Position, 'complete'> & { readonly listed?: number };
 
 /** Sees every acknowledged write, and so confirms the store's leader for the reads that follow. */

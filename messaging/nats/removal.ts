@@ -3,6 +3,7 @@
 // A request to delete a message names only its sequence, and a server that has lost writes issues their sequences
 // again. So a sequence is deleted only if the server has just shown it to be obsolete, and a deletion is never retried.
 
+import { warnOfUnlisted } from '../../migrations/store/removal-list.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 import { MIN_PURGED, ROUNDING_MS } from '../buckets.ts';
@@ -146,27 +147,6 @@ export async function recordRemovals(
   return Math.round(kept.length / servers.length);
 }
 
-/**
- * COMPAT(0.4.0): it kept no list, so a crash may have revived objects. Compaction has removed the predecessor of
- * each entry up to `upTo`, so a current value that has one is suspect. That is no proof, because nats-server 2.10 can
- * also revive the predecessor of a live value.
- */
-async function warnOfUnlisted(input: RemovalInput, upTo: number): Promise<void> {
-  const { bucket, link } = input;
-  const stored = new Set<number>();
-  const suspects = new Map<string, number>();
-  await readHeaders(input, { from: 1, to: upTo + 1 }, (entry) => {
-    const { key, revision } = entry;
-    stored.add(revision);
-    // The reserve keeps its old values on purpose.
-    if (revision <= upTo && stored.has(entry.replaced) && !entry.isDeletion && !key.startsWith('reserves.'))
-      suspects.set(key, revision);
-  });
-  for (const [key, revision] of suspects)
-    if ((await bucket.history(key)).at(-1)?.revision === revision) link.trace.log('warn', SUSPECT, { key });
-}
-
-const SUSPECT = 'this object may have been deleted before nats-server crashed: if so, delete it again';
 export const REVIVED = 'removed old values again that nats-server had brought back after a crash';
 
 /** Deletes the revisions that a read has shown to be obsolete. Create it before that read. */

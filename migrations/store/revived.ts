@@ -1,5 +1,5 @@
-// COMPAT(0.4.0): it kept no removal list, so a crash of nats-server can have brought deleted objects back. In a private
-// store the checkpoint proves it: their keys did not exist at a later revision.
+// 0.4.0 kept no removal list, so a crash of nats-server can have brought deleted objects back. In a private store the
+// checkpoint proves it: their keys did not exist at a later revision.
 import { readMark } from '../../actors/runtime/index.ts';
 import type { Checkpoint } from '../../daemon/store/checkpoint.ts';
 import { findLoss, listed } from '../../daemon/store/damage.ts';

@@ -50,11 +50,10 @@ export interface CheckedRelease {
   readonly previous?: string;
   readonly version: number;
   readonly states: readonly string[];
-  // COMPAT(0.3.0): that release writes neither of these fields.
+  // COMPAT(0.3.0): that release writes none of the next three fields, and 0.4.0 no `derived`.
   readonly invokes?: readonly { readonly id: string; readonly src: string }[];
   /** The recent releases, in the order in which they first started. */
   readonly releases?: readonly StartedRelease[];
-  // COMPAT(0.4.0): that release does not write this field.
   /** Identifies how it derives status, expiry and schedules, with the digests of the releases that do so alike. */
   readonly derived?: { readonly digest: string; readonly releases: readonly string[] };
   // COMPAT(0.7.0): that release does not write this field, and drops it.

@@ -1,6 +1,8 @@
 // The stage that follows each step of an actor from `defineHandlers`. The step that starts a call leaves its request
 // pending, and the one that ends it gives the outcome to the ledger. The step of a mutation does both. Pure.
 
+import { withoutShownFields } from '../../../migrations/records/handler-records.ts';
+import { withAgedResults } from '../../../migrations/records/handler-results.ts';
 import { EDITED } from '../../../schemas/custom/failures.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
@@ -14,7 +16,6 @@ import {
   completionsOf,
   completionsOfSend,
   failureOf,
-  formerResultsAfter,
   resultOf,
 } from '../handlers/call-outcomes.ts';
 import { failureIdOf, NEEDS_REVIEW, RERUN_OF, redeliveryMark } from '../handlers/confirmations.ts';
@@ -94,7 +95,7 @@ function withInitialFields(decision: Commit, { definition, before }: DurableTurn
   const { initial } = definition.handlers!;
   const given = handlersContextOf(decision.record);
   const isEdited = before?.actor.deadlines[EDITED] !== undefined;
-  const context = isEdited ? withoutClearedFields(given, before) : given;
+  const context = isEdited ? withoutShownFields(given, before.object.status) : given;
   const fields = new Set([...(context.fields ?? []), ...Object.keys(initial)]);
   if (fields.size === context.fields?.length) return decision;
   const state = context.ended ? context.state : withNewFields(context, structuredClone(initial));
@@ -103,13 +104,6 @@ function withInitialFields(decision: Commit, { definition, before }: DurableTurn
   const { object, actor } = filled.record;
   const status = definition.status!({ ...definition.layout.stateOf(filled.record), object });
   return { ...filled, record: { object: { ...object, status }, actor } };
-}
-
-// COMPAT(0.6.0): its edit leaves a cleared field in `fields` and in the status.
-/** A field that an operator clears gets its initial value again. */
-function withoutClearedFields(context: HandlersContext, { object }: ActorRecord): HandlersContext {
-  const shown = (object.status?.state ?? {}) as object;
-  return { ...context, fields: context.fields?.filter((field) => !Object.hasOwn(shown, field)) };
 }
 
 /** The call that the step to `record` has started. */
@@ -285,8 +279,7 @@ function forgottenCalls(type: string): TroupeError {
 
 function ended(given: Commit, running: RunningCall, turn: DurableTurn): Commit {
   const { before, message, memory } = turn;
-  const whole = handlersContextOf(given.record);
-  const { ended: stored, copied: _copied, resultsAge: _age, ...context } = whole;
+  const { ended: stored, ...context } = handlersContextOf(given.record);
   const run = stored!.error && failedRunOf(withHeldCalls(before!, turn));
   const thrown = stored!.error?.isRefusal ? undefined : run;
   const letter = run && (running.request || running.sendId) ? newLetter(turn, thrown) : undefined;
@@ -301,7 +294,7 @@ function ended(given: Commit, running: RunningCall, turn: DurableTurn): Commit {
   let decision = {
     ...(mayNeedReview ? withReviews(given, running, turn) : given),
     record: withFields(withoutCallsOf(given.record, end.timers), {
-      context: { ...context, ...formerResultsAfter(whole, running) },
+      context: withAgedResults(context, running),
     }),
     completes: completionsOfSend(running, end),
   };

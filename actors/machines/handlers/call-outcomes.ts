@@ -10,19 +10,8 @@ import type { WaitRequest, WaitTicket } from '../../../messaging/state-wait.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorHandle, ActorMessage, ActorRecord, ActorReply, Completion } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
-import {
-  type CallEnd,
-  type CallResult,
-  type FormerResults,
-  RUNNING,
-  type RunningCall,
-  runningCallOf,
-} from '../record/stored-call.ts';
+import { type CallEnd, RUNNING, type RunningCall, runningCallOf } from '../record/stored-call.ts';
 import { bytesOf, MAX_REPLY_BYTES } from '../record/stored-outbox.ts';
-
-const MAX_FORMER_RESULT_BYTES = 8 * 1024;
-/** More calls than 0.4.0 needs to displace a result. */
-const MAX_RESULTS_AGE = 400;
 
 type Request = Pick<ActorMessage, 'event' | 'options'>;
 
@@ -154,15 +143,4 @@ export function withErrorAsResult(reply: ActorReply, event: object): ActorReply 
   const { code, message, details } = reply.error;
   if (code !== 'STEP_FAILED' || details.name === undefined) return reply;
   return { ok: true, value: { kind: 'Reply', value: { call, error: { name: details.name, message } } } };
-}
-
-// COMPAT(0.4.0): keeps the results that it has stored for as long as it would. `copied` names one that 0.5.0 has added.
-export function formerResultsAfter(
-  { results, copied, resultsAge = 0 }: FormerResults,
-  { call }: RunningCall,
-): FormerResults {
-  const isKept = (one: CallResult) =>
-    one.call !== copied && one.call !== call && bytesOf(one) <= MAX_FORMER_RESULT_BYTES;
-  const kept = resultsAge < MAX_RESULTS_AGE ? results.filter(isKept) : [];
-  return { results: kept, ...(kept.length > 0 && { resultsAge: resultsAge + 1 }) };
 }

@@ -3,11 +3,12 @@
 
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
+import { isUnlistedFailure } from '../../../migrations/records/failed-machines.ts';
 import { EDITED } from '../../../schemas/custom/failures.ts';
 import type { MachineOutline } from '../../../schemas/custom/outline.ts';
 import type { ActorRecord, ActorState } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
-import { isUnlistedFailure, outboxOf, type State } from '../record/stored-machine.ts';
+import { outboxOf, type State } from '../record/stored-machine.ts';
 import { outlineOf, reactionOf, reactionTo } from '../upgrades/outline.ts';
 import { type Charts, nameOf, nodesOf } from '../xstate/charts.ts';
 import { contextFields } from '../xstate/context-probe.ts';
@@ -60,7 +61,7 @@ function deferralsOf(node: AnyStateNode): unknown[] {
 /** True if the record must be upgraded before its machine runs. */
 export function isOutdated(record: ActorRecord, { release }: DurableDefinition): boolean {
   const { actor } = record;
-  if (actor.machine?.status && isUnlistedFailure(record)) return true;
+  if (isUnlistedFailure(record)) return true;
   if (actor.release?.digest === release() && actor.deadlines[EDITED] === undefined) return false;
   // The machine of these actors does not run again: they failed on their deletion, or only wait for their outbox.
   return actor.quarantine?.event !== 'object.delete' && !outboxOf(record)?.isDeleted;

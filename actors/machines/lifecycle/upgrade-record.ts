@@ -3,13 +3,14 @@
 // Each commit stores a digest of the kind's definition. An actor whose digest differs is upgraded in a commit of its
 // own before its next message. A host activates it for that only if it would otherwise miss a timer or be listed wrong.
 
+import { isUnlistedFailure } from '../../../migrations/records/failed-machines.ts';
 import { EDITED } from '../../../schemas/custom/failures.ts';
 import type { Outline } from '../../../schemas/custom/outline.ts';
 import { latestFirst, type Releases } from '../../../schemas/custom/releases.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import { type ActorRecord, inNewestVersion, inputPagesOf, localDeadlines } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
-import { isUnlistedFailure, ROOT } from '../record/stored-machine.ts';
+import { ROOT } from '../record/stored-machine.ts';
 import type { Field } from '../upgrades/declared-fields.ts';
 import { checkEffects } from '../upgrades/match-effects.ts';
 import { renamingsOf } from '../upgrades/renamings.ts';

@@ -3,6 +3,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { WaitTicket } from '../../../messaging/state-wait.ts';
+import type { FormerResults } from '../../../migrations/records/handler-results.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorRecord, CallNotes, PendingRequest } from '../../runtime/index.ts';
 import type { LogChange } from './stored-log.ts';
@@ -159,16 +160,6 @@ export type HandlersContext = {
   /** Passes the end of a call from the step to its decision. It is never stored. */
   readonly ended?: CallEnd;
 } & FormerResults;
-
-// COMPAT(0.4.0): it has stored results in the context.
-export type FormerResults = {
-  /** The oldest comes first. */
-  readonly results: readonly CallResult[];
-  /** The `call` of the one result that 0.5.0 has added. */
-  readonly copied?: string;
-  /** The calls that have ended while `results` had entries of 0.4.0. */
-  readonly resultsAge?: number;
-};
 
 export function handlersContextOf({ actor }: ActorRecord): HandlersContext {
   return actor.context as HandlersContext;

@@ -5,6 +5,7 @@
 // number logarithmic. A name can have a log in several packs: the newest has its count, and each has some results.
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { sha256 } from '../../../messaging/system/digest.ts';
+import { withoutMarker } from '../../../migrations/records/handler-records.ts';
 import { fromStatus, orElse } from '../../../schemas/errors.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
 import type { Call, CallLog, DeliveryResult, LargeInput, StoredOutbox } from '../../runtime/index.ts';
@@ -47,8 +48,6 @@ interface Pack {
 interface Packed {
   /** By position, oldest first. The path of a page cannot lead through an array. */
   readonly packs?: Readonly<Record<number, Pack>>;
-  // COMPAT(0.6.0): a marker in the records that it has stored. It carries no data.
-  readonly unreadable?: null;
 }
 
 const contents = new WeakMap<Pack, CallLogs>();
@@ -61,8 +60,8 @@ function packsOf(logs: CallLogs | undefined): Pack[] {
 /** The logs that are in no pack. */
 export function recentLogs(logs: CallLogs): CallLogs {
   if (!logs.packs) return logs;
-  const { packs: _packs, unreadable: _unreadable, ...recent } = logs;
-  return recent;
+  const { packs: _packs, ...recent } = logs;
+  return withoutMarker(recent);
 }
 
 /** The logs of each pack, oldest first. A pack gives the same object each time. */

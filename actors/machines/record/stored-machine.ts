@@ -1,6 +1,7 @@
 // The record of an actor that runs a machine. Beyond its state value and context, a user's machine can have child
 // actors, history and timer payloads. They are in the field `machine`, which is absent while it has used none of them.
 
+import { isUnlistedFailure } from '../../../migrations/records/failed-machines.ts';
 import { type DeadLetter, deadLetterKind, isCopy } from '../../../schemas/dead-letter.ts';
 import { withoutLastLines } from '../../../schemas/last-lines.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -115,14 +116,9 @@ export function hasFailed({ actor }: ActorRecord): boolean {
   return actor.machine?.status === 'error' && !actor.failedMachine?.isCancelled && !actor.outgoing?.isDeleted;
 }
 
-// COMPAT(0.5.0): it stores a failed machine without the `Stuck` condition, which an upgrade adds.
-export function isUnlistedFailure(record: ActorRecord): boolean {
-  return hasFailed(record) && !record.actor.failedMachine && !record.actor.quarantine;
-}
-
 /** True if a user's actor must be in memory. */
 export function needsActivation(record: ActorRecord | undefined): boolean {
-  if (record?.actor.machine?.status && isUnlistedFailure(record)) return true;
+  if (record && isUnlistedFailure(record)) return true;
   if (record?.actor.outgoing?.members) return true;
   return wantedInvocations(record).length > 0 || record?.actor.stuck !== undefined;
 }

@@ -1,6 +1,7 @@
 // The fields by which the index finds users' actors, and their terms. They come from each kind's stored definition.
 import { idOfKey } from '../../../messaging/identity.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
+import { ADDED_SCHEMAS } from '../../../migrations/store/index-terms.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
 import { definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
 import { orElse } from '../../../schemas/errors.ts';
@@ -17,8 +18,7 @@ const ofViews = new WeakMap<View, IndexedFields>();
 
 export function indexedFields(view: View): IndexedFields {
   if (ofViews.has(view)) return ofViews.get(view)!;
-  // COMPAT(0.5.0): it does not index dead letters, and its checkpoint shows that by lacking their schema.
-  const indexed: IndexedFields = { byPlural: new Map(), schemas: { deadletters: 'receiver' } };
+  const indexed: IndexedFields = { byPlural: new Map(), schemas: ADDED_SCHEMAS };
   ofViews.set(view, indexed);
   view.onEach([definitionKind.plural], ({ key, now }) => {
     const plural = storagePlural(idOfKey(key).name);

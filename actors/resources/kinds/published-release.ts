@@ -1,6 +1,7 @@
 // Describes a release of a user's kind for the replicas of other releases. Pure.
 
 import { sha256 } from '../../../messaging/system/digest.ts';
+import { latestOutline, startedReleases } from '../../../migrations/records/published-releases.ts';
 import {
   type CheckedRelease,
   hasLongKeys,
@@ -61,14 +62,7 @@ export function publishedRelease(
 ): CheckedRelease {
   const { id, handlers } = definition.announced();
   const [digest, version] = [definition.release(), newestVersion(definition)];
-  // COMPAT(0.3.0): that release does not list itself.
-  const unlisted = last && {
-    id: last.digest,
-    digest: last.digest,
-    version: last.version,
-    handlers: {},
-  };
-  const former = started.length > 0 || !unlisted ? started : [{ ...unlisted, serial: 0, activeAt: 0 }];
+  const former = startedReleases({ checked: last, started });
   const [latest] = latestFirst({ started: former });
   const { charts } = definition.stepper;
   const outline = charts.all.map((chart) => outlineOf(charts, chart));
@@ -84,11 +78,7 @@ export function publishedRelease(
       shortKeys,
       releases: withinLimit(former.map((one) => (one === latest ? { ...one, outline, schedules } : one))),
     };
-  // COMPAT(0.4.0): that release publishes only its invokes, and only until another one starts.
-  const replaced = {
-    activeAt: nowMs,
-    outline: latest?.outline ?? (last?.invokes && [{ invokes: last.invokes }]),
-  };
+  const replaced = { activeAt: nowMs, outline: latestOutline({ checked: last, started }) };
   const serial = Math.max(latest?.serial ?? 0, rollback?.serial ?? 0) + 1;
   const own = { id, digest, version, handlers, serial, activeAt: nowMs, outline, schedules };
   const all = former.map((one) => (one.id === id ? own : one === latest ? { ...one, ...replaced } : one));

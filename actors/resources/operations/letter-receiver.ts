@@ -4,8 +4,9 @@
 
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
+import { hasUnknownSender } from '../../../migrations/records/handler-records.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
-import { type DeadLetter, type DeadLetterSpec, hasUnknownSender } from '../../../schemas/dead-letter.ts';
+import type { DeadLetter, DeadLetterSpec } from '../../../schemas/dead-letter.ts';
 import { orElse } from '../../../schemas/errors.ts';
 import { hasLostState, outboxOf, type RunStart } from '../../machines/index.ts';
 import { recordIn } from '../../runtime/index.ts';

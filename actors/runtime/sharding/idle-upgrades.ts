@@ -4,6 +4,7 @@
 import { type ActorId, idOfKey, keyOf, shardOf } from '../../../messaging/identity.ts';
 import { inParallel } from '../../../messaging/parallel.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
+import { isShapeOfUnlistedFailure } from '../../../migrations/records/failed-machines.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import type { Catalog } from '../activation/catalog.ts';
 import type { Release } from '../behavior.ts';
@@ -171,9 +172,8 @@ export class IdleUpgrades {
     const samples = await store.read(index, signal);
     if (!samples) return void (await this.upgradeRecords(plural, release, new Map(), visitor));
     const own = release.digest();
-    // COMPAT(0.5.0): the machines that have failed under it have no `Stuck` condition until they are stored again.
     const isBehind = ({ shape }: Sample) =>
-      (shape.version ?? 1) < visitor.version || (shape.root?.status === 'error' && !shape.hasFailure);
+      (shape.version ?? 1) < visitor.version || isShapeOfUnlistedFailure(shape);
     const others = [...samples].filter(([, sample]) => sample.shape.release !== own || isBehind(sample));
     const isSettled = ({ shape, pass }: Sample) => {
       const checkedBy = shards.every((shard) => pass?.shards.includes(shard)) ? pass?.release : undefined;

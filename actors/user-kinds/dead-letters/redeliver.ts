@@ -8,13 +8,13 @@ import { asTroupeError, decodeReply, encode } from '../../../messaging/envelope.
 import { type ActorId, idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { appliedWithoutResult, isFinal, wasApplied, withoutFinal } from '../../../messaging/outcome.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
+import { hasUnknownSender } from '../../../migrations/records/handler-records.ts';
 import { isAdministrator, type UserInfo } from '../../../schemas/access/user.ts';
 import { actorNameErrors } from '../../../schemas/custom/actor-name.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
 import {
   type DeadLetter,
   type DeadLetterSpec,
-  hasUnknownSender,
   partNames,
   REDELIVERY_ID,
 } from '../../../schemas/dead-letter.ts';

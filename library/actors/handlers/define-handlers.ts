@@ -19,6 +19,7 @@ import type { WithLog } from '../../../messaging/actor-log.ts';
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import { systemRandom } from '../../../messaging/system/index.ts';
 import { waitForActor } from '../../../messaging/system/waiter.ts';
+import { formerResultOf } from '../../../migrations/records/handler-results.ts';
 import type { PublicTypes } from '../../../schemas/custom/public-snapshot.ts';
 import type { Plain } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -197,9 +198,8 @@ function definitionOf(options: HandlersOptions<object, object>): ActorDefinition
   const internal = new Set<string>(internalNames);
   const stateOf = (context: HandlersContext) => withNewFields(context, state);
   const initial = JSON.parse(JSON.stringify(toJson(state, 'state', () => {})));
-  // COMPAT(0.4.0): the result of a call that it has ended. The ledger has those of all other calls.
   const resultOf = ({ context, event }: { context: HandlersContext; event: CallEvent }) =>
-    context.results.find(({ call }) => call === event.call && call !== context.copied) ?? {};
+    formerResultOf(context, event.call);
   const made = defineKind({
     ...kindOptions,
     ...{
@@ -239,7 +239,7 @@ function methodsOf(definition: ActorDefinition, app: Pick<Client, 'actor'>, id: 
   const actor = app.actor(definition as TypedKind<KubeObject, CallEvent>, id);
   const random = systemRandom();
   const callHandler = async (type: string, input: unknown, callOptions: CallOptions = {}) => {
-    // COMPAT(0.4.0): a repeated request finds the result that it has stored by `call`.
+    // A repeated request must have the same event.
     const call = callOptions.requestId ?? random.token(14);
     const event = { type, input, call, throws: true };
     const reply = await actor.ask(event, { ...callOptions, until: RETURNED }).catch(throwWithOwnFields);
