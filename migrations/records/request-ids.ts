@@ -17,5 +17,7 @@ export function withRequestOutcomes(
   const until = Math.ceil((createdAt + WINDOW_MS) / PERIOD_MS) * PERIOD_MS;
   const digestOf = (id: string) => Buffer.from(sha256(id).slice(0, 18), 'hex').toString('base64url');
   const keys = { [until]: requests.map((id) => ` ${digestOf(id)}:${revision.toString(36)}`).join('') };
-  return { object: record.object, actor: Object.assign(actor, { outcomes: { keys } }) };
+  // `current` shows that a request has led to this commit.
+  const outcomes = requests.at(-1) === actor.applied ? { keys, current: {} } : { keys };
+  return { object: record.object, actor: Object.assign(actor, { outcomes }) };
 }

@@ -15,6 +15,7 @@ export interface StoredRecord<Context = Fields, Spec = Fields, Status = Fields> 
     readonly value: unknown;
     readonly context: Context;
     readonly deadlines: Readonly<Record<string, number>>;
+    readonly applied?: string;
     readonly version?: number;
   };
 }

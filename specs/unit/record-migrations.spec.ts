@@ -111,3 +111,10 @@ test('the report of a stream of 0.4.0 gets its last sequence as its position', (
   expect(positionOf({ ...report, position: { sequence: 12 } })).toEqual({ sequence: 12 });
   expect(positionOf({})).toBeUndefined();
 });
+
+test('a commit of 0.2.0 is that of a request only if its ID is the last of `requests`', () => {
+  const currentOf = (applied: string) =>
+    stored({ object: { metadata: {} }, actor: { applied, requests: ['j', 'k'] } }, 'things.default.a').actor
+      .outcomes.current;
+  expect([currentOf('k'), currentOf('timer')]).toEqual([{}, undefined]);
+});

@@ -7,7 +7,7 @@ import type { Releases } from '../../../schemas/custom/releases.ts';
 import { type ActorRecord, type Runtime, UPGRADE, versionOf } from '../../runtime/index.ts';
 import { asDurable, type DurableDefinition, type MachineDefinition } from '../definition/definition.ts';
 import { isOutdated } from '../lifecycle/release.ts';
-import { formerStates } from '../upgrades/rename-states.ts';
+import { withMovedStates } from '../upgrades/rename-states.ts';
 import { nodesOf } from '../xstate/charts.ts';
 import { releasesIn } from './kind-releases.ts';
 
@@ -37,7 +37,7 @@ export function withMoves(
   if (!isLeft || !isOutdated(record, definition)) return record;
   const known = new Set(nodesOf(definition.machine.root).map(({ path }) => path.join('.')));
   const up = Object.fromEntries(Object.entries(rollback.moves).filter(([state]) => !known.has(state)));
-  const moved = formerStates(up).up(record);
+  const moved = withMovedStates(record, up);
   return moved.actor.value === value ? record : moved;
 }
 

@@ -56,6 +56,11 @@ export function renameStates<Context>(options: Renaming<Context>): RecordUpgrade
   };
 }
 
+/** Like the `up` of {@link renameStates}. */
+export function withMovedStates(record: ActorRecord, moves: Readonly<Record<string, string>>): ActorRecord {
+  return renamed(record, moves, undefined);
+}
+
 /** Renames within one machine: the root or a child. */
 class Renamer<Context> {
   private readonly map: StateMap<Context>;

@@ -74,15 +74,7 @@ function causeOf(
   after: ActorRecord,
   { key, createdAt }: Entry,
 ): ChangeCause {
-  const {
-    applied: id,
-    outcomes,
-    requests,
-    fences = {},
-    deadlines,
-    quarantine,
-    storedAt = createdAt,
-  } = after.actor;
+  const { applied: id, outcomes, fences = {}, deadlines, quarantine, storedAt = createdAt } = after.actor;
   const from = Object.keys(fences).find((sender) => fences[sender] !== before?.actor.fences?.[sender]);
   const name = after.actor.event?.id === id ? after.actor.event.type : undefined;
   if (isCreation(after)) return { type: 'create', id, from, name };
@@ -99,7 +91,7 @@ function causeOf(
     };
   if (!before) return { type: 'unknown', id };
   if (quarantine && !before.actor.quarantine) return { type: 'quarantine', id, name: quarantine.event };
-  if (outcomes?.current || requests?.at(-1) === id) {
+  if (outcomes?.current) {
     const isDelete = after.object.metadata.deletionTimestamp !== before.object.metadata.deletionTimestamp;
     return { type: isDelete ? 'delete' : 'update', id, from };
   }
