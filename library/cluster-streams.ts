@@ -1,6 +1,6 @@
 // Creates and feeds JetStream streams for an embedded cluster, in memory or on its NATS server.
 
-import { consumerOf, isCatchingUp } from '../actors/machines/index.ts';
+import { consumerOf, isCatchingUp, isDurable } from '../actors/machines/index.ts';
 import type { ActorDefinition } from '../actors/resources/index.ts';
 import { diskBytesFor, diskFull, MIN_DISK_BYTES } from '../messaging/buckets.ts';
 import { checkPattern } from '../messaging/checks.ts';
@@ -99,9 +99,9 @@ export class ClusterStreams {
     checkArgument(fields({ withinMs: atLeast(0) }), options, 'options');
     const { cluster, jetStream, clock, definitions = [] } = this.#options;
     const untilMs = clock.monotonic() + (options.withinMs ?? 30_000);
-    const all = definitions.flatMap(({ kind, subscribes = [] }) =>
-      subscribes.map((one) => consumerOf(cluster, kind, one)),
-    );
+    const all = definitions
+      .filter(isDurable)
+      .flatMap(({ kind, subscribes = [] }) => subscribes.map((one) => consumerOf(cluster, kind, one)));
     for (const consumer of all) {
       const ref = await jetStream.open(consumer);
       for (let at = await jetStream.position(ref); at.pending > 0; at = await jetStream.position(ref)) {

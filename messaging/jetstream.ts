@@ -134,7 +134,10 @@ export interface AccountNeeds {
   readonly replicas?: number;
   readonly streams?: Readonly<Record<string, unknown>>;
   readonly factRetention?: object | false;
-  readonly definitions?: readonly { readonly subscribes?: readonly { readonly stream: string }[] }[];
+  readonly definitions?: readonly {
+    readonly kind?: object;
+    readonly subscribes?: readonly { readonly stream: string }[];
+  }[];
 }
 
 export interface Shortfall {

@@ -24,12 +24,12 @@ export {
 export type { CallObserver, ObservedEnd, ObservedStart } from './definition/call-observer.ts';
 export {
   asDurable,
+  type ControllerDefinition,
   type DurableDefinition,
   type DurableOwner,
   type EffectScope,
   type EventDetails,
   isDurable,
-  type MachineDefinition,
   type MachineHost,
   type PerformEffect,
 } from './definition/definition.ts';

@@ -8,7 +8,7 @@ import { decodeOrThrow } from '../../schemas/or-throw.ts';
 import { ImportRequest } from '../../schemas/protocols/node.ts';
 import type { NodeClaim, NodeClaimAnswer, NodeNameGrant } from '../../schemas/protocols/node-holder.ts';
 import { nodeUsage } from '../pod/usage.ts';
-import { type ActorDefinition, defineKind, readModel } from '../resources/index.ts';
+import { type ControllerKind, defineKind, readModel } from '../resources/index.ts';
 import { nodeEffects } from './effects.ts';
 import { NodeEvent } from './events.ts';
 import { isHolder } from './holder.ts';
@@ -17,7 +17,7 @@ import { nodeMachine } from './machine.ts';
 import { nodeStatus } from './status.ts';
 
 /** Nodes get their pod CIDRs from `podNetwork`. */
-export function nodeActor(podNetwork: string, limits: LivenessLimits = LIVENESS): ActorDefinition {
+export function nodeActor(podNetwork: string, limits: LivenessLimits = LIVENESS): ControllerKind {
   const liveness = readModel((host, notify) => new Liveness(host, notify, limits));
   return defineKind({
     schema: nodeKind,

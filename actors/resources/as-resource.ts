@@ -75,7 +75,7 @@ export function asResource(definition: ActorDefinition, host: AsResourceHost): B
   return {
     ...inner,
     shardGroup: isHosted ? kind.plural : undefined,
-    keyRetention: definition.keyRetention,
+    keyRetention: isDurable(definition) ? definition.keyRetention : undefined,
     isConfidential: kind.confidential !== undefined,
     attach: (actor) => new ResourceActor(resource, inner.attach(actor), host, actor),
     repeatReply: (request, { record, revision }) =>
@@ -163,7 +163,7 @@ class ResourceActor implements Decider {
     }
     const enriching = inner.enrich?.(message);
     if (enriching) return enriching.then((enriched) => this.run(enriched, current?.record));
-    if (current || !this.definition.initialSpec || !isUserEvent(message))
+    if (current || !isDurable(this.definition) || !this.definition.initialSpec || !isUserEvent(message))
       return this.run(message, current?.record);
     const run = (creation: ActorMessage, write: ObjectWrite) => this.runFirst(creation, write, message);
     return admitFirstMessage(this, message, host, run).catch((error) => {

@@ -26,6 +26,8 @@ export {
   type ActorContext,
   type ActorDefinition,
   admissionOf,
+  type ControllerKind,
+  type DurableKind,
   defineActor,
   type KindVerb,
   type VerbHost,

@@ -1,10 +1,11 @@
 // An adoption cannot be undone, and the replicas then need a running host. So a host that has users' kinds checks
 // that they can start before it adopts a store.
+
 import { jetStreamOf } from '../../messaging/jetstream.ts';
 import { onCodes } from '../../messaging/retry.ts';
 import { whileProgressing } from '../../messaging/start-up.ts';
 import { findObjects } from '../cluster/same-store.ts';
-import { checkSubscriptions, digestIfIdle } from '../machines/index.ts';
+import { asDurable, checkSubscriptions, digestIfIdle } from '../machines/index.ts';
 import { checkRelease, openBuckets, resolveLimits } from '../resources/index.ts';
 import { clusterId, hostView, readPlainRecord } from '../runtime/index.ts';
 import { belongsToCluster } from './adoption.ts';
@@ -40,5 +41,5 @@ async function checkKinds(options: CheckOptions): Promise<void> {
   }
   if (options.storesFacts) return;
   for (const one of definitions)
-    await checkSubscriptions(jetStreamOf(world.store), { cluster, bucket, view }, one);
+    await checkSubscriptions(jetStreamOf(world.store), { cluster, bucket, view }, asDurable(one));
 }

@@ -22,6 +22,7 @@ import {
 import {
   type ActorDefinition,
   checkRelease,
+  type DurableKind,
   Host,
   type HostOptions,
   KERNEL_LIMITS,
@@ -62,7 +63,8 @@ export interface KindHosts {
 
 /** With `view`, the kinds run in the process of one of the cluster's hosts. Otherwise this process is a service. */
 export async function startKindHosts(options: KindHostOptions): Promise<KindHosts> {
-  const { definitions, cluster, name, limits, freeDiskBytes, kernel } = options;
+  const { cluster, name, limits, freeDiskBytes, kernel } = options;
+  const definitions = options.definitions.map(asDurable);
   checkDistinct(definitions);
   const service = options.view ? undefined : await connectService(options);
   const { world, builtIn = [] } = service ?? options;
@@ -106,7 +108,7 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
     // Older replicas of every kind learn of this release before any of its actors sends them a new event.
     await allFinished(crds.map((crd) => publish(crd, shared, opened.settings.shards)));
     const paced = withPacedLeases(opened, world.clock);
-    const start = async (definition: ActorDefinition) => {
+    const start = async (definition: DurableKind) => {
       const own = {
         definitions: [...builtIn, definition],
         hostedKind: definition.kind.plural,
@@ -114,7 +116,7 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
       const host = await Host.start({ ...shared, ...own, view }, paced);
       hosts.unshift(host);
       startStreams(host, consumers, definition, service?.podNamespace);
-      if (definition.presence) startPresence(host, asDurable(definition));
+      if (definition.presence) startPresence(host, definition);
       host.peers.ofCluster =
         service?.oldestRelease ?? (kernel && (() => kernel.peers.oldest(definition.kind.plural)));
       followRollbacks(host, definition);
@@ -132,7 +134,7 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
 function startStreams(
   host: Host,
   consumers: () => Consumers,
-  definition: ActorDefinition,
+  definition: DurableKind,
   podNamespace: string | undefined,
 ): void {
   if (podNamespace) serveRepublishing(host);
@@ -178,7 +180,7 @@ function wakeLateArrivals(host: Host): void {
 }
 
 /** A store that went back may lack the kind, or have an earlier release of it. */
-function publishInEachEpoch(host: Host, definition: ActorDefinition): void {
+function publishInEachEpoch(host: Host, definition: DurableKind): void {
   const { world, view, limits, stopped } = host;
   const policy = {
     clock: world.clock,

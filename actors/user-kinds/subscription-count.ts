@@ -1,11 +1,11 @@
 // How many NATS subscriptions a replica without a cluster needs on its connection. docs/reference/serve.md lists them.
-import type { ActorDefinition } from '../resources/index.ts';
+import type { DurableKind } from '../resources/index.ts';
 
 const FOR_REPLICA = 50;
 /** Its ping, the ping of this replica, the progress of its upgrade, and two consumers while it is read or followed. */
 const FOR_KIND = 5;
 
-export function subscriptionsNeeded(definitions: readonly ActorDefinition[]): number {
+export function subscriptionsNeeded(definitions: readonly DurableKind[]): number {
   let count = FOR_REPLICA;
   for (const { presence, subscribes } of definitions) {
     count += FOR_KIND;

@@ -1,6 +1,5 @@
 // Follows the commits of the user's actors in one run: their states, their paths and what they wait for.
 import {
-  asDurable,
   type HandlersContext,
   isOutdated,
   type Microstep,
@@ -9,7 +8,7 @@ import {
   upgradeStep,
   withNewFields,
 } from '../../actors/machines/index.ts';
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import type { DurableKind } from '../../actors/resources/index.ts';
 import {
   type ActorRecord,
   EMPTY_LOG,
@@ -38,7 +37,7 @@ export interface TrackedActor {
   /** Such as `Booking a`. */
   readonly label: string;
   /** Of the newest release that has the kind. */
-  readonly definition: ActorDefinition;
+  readonly definition: DurableKind;
   readonly record: ActorRecord;
   /** All entries that it has appended. */
   readonly appended: readonly unknown[];
@@ -88,7 +87,7 @@ export class Actors {
   readonly live = new Map<string, TrackedActor>();
   readonly deleted: TrackedActor[] = [];
   readonly deadLetters: string[] = [];
-  readonly charts: ReadonlyMap<ActorDefinition, KindChart>;
+  readonly charts: ReadonlyMap<DurableKind, KindChart>;
   /** By label: the names of the transitions that the actor has committed. */
   readonly paths = new Map<string, string[]>();
   /** The label of the receiver and the type of each event that a client has sent. */
@@ -105,7 +104,7 @@ export class Actors {
   isProbing = false;
   readonly #run: RunScope;
   readonly #reviews: Reviews;
-  readonly #definitions: readonly ActorDefinition[];
+  readonly #definitions: readonly DurableKind[];
   /** By label: the transitions since the actor's last commit. */
   readonly #uncommitted = new Map<string, Set<Edge>>();
   readonly #views = new WeakMap<TrackedActor, ExploredActor>();
@@ -116,12 +115,12 @@ export class Actors {
     this.#definitions = [...run.app.kinds, ...(run.app.from ?? [])];
     this.charts = new Map(this.#definitions.map((one) => [one, chartOf(one)]));
     for (const one of this.#definitions.filter(({ handlers }) => !handlers))
-      one.stepper!.charts.onMicrostep = (id, microstep) => this.#onMicrostep(one, id, microstep);
+      one.stepper.charts.onMicrostep = (id, microstep) => this.#onMicrostep(one, id, microstep);
     for (const one of run.app.kinds) this.#observeSelection(one);
   }
 
   close(): void {
-    for (const { stepper } of this.#definitions) stepper!.charts.onMicrostep = undefined;
+    for (const { stepper } of this.#definitions) stepper.charts.onMicrostep = undefined;
     for (const { machine } of this.#run.app.kinds) Reflect.deleteProperty(machine, 'getTransitionData');
   }
 
@@ -147,7 +146,7 @@ export class Actors {
   /** As the newest release would load it, so that an invariant needs to know only that release. */
   view(actor: TrackedActor): ExploredActor {
     if (this.#views.has(actor)) return this.#views.get(actor)!;
-    const definition = asDurable(actor.definition);
+    const { definition } = actor;
     const { layout, handlers } = definition;
     const { value, context: stored } = orElse(layout.stateOf(actor.record), () => {
       const record = inNewestVersion(actor.record, definition, actor.key);
@@ -250,7 +249,7 @@ export class Actors {
     return actor;
   }
 
-  #definitionAt(key: string): ActorDefinition | undefined {
+  #definitionAt(key: string): DurableKind | undefined {
     return this.#definitions.find(({ kind }) => key.startsWith(`${kind.plural}.`));
   }
 
@@ -277,15 +276,14 @@ export class Actors {
     const { internal, timed } = this.#run.knowledge;
     for (const id of Object.keys(actor.deadlines)) {
       const timer = actor.machine?.timers?.[id];
-      const event =
-        (timer?.event as { type: string } | undefined) ?? scheduledEvent(id, asDurable(definition));
+      const event = (timer?.event as { type: string } | undefined) ?? scheduledEvent(id, definition);
       if (!event || timer?.to || this.sent.has(`${label} ${event.type}`)) continue;
       for (const names of [internal, timed]) names.add(`${kind}.${event.type}`);
     }
   }
 
   /** `refuse` and `defer` end a step before its microstep is reported. The machine is Troupe's private copy. */
-  #observeSelection(definition: ActorDefinition): void {
+  #observeSelection(definition: DurableKind): void {
     const { machine } = definition;
     const { edges } = this.charts.get(definition)!;
     const select = machine.getTransitionData.bind(machine);
@@ -298,7 +296,7 @@ export class Actors {
     };
   }
 
-  #onMicrostep(definition: ActorDefinition, id: string | undefined, microstep: Microstep): void {
+  #onMicrostep(definition: DurableKind, id: string | undefined, microstep: Microstep): void {
     if (this.isProbing) return;
     const { event, snapshot, _transitions: transitions } = microstep;
     const { app, knowledge } = this.#run;

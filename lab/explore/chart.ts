@@ -2,7 +2,7 @@
 
 import type { AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
 import { isRetryMachine, nodesOf } from '../../actors/machines/index.ts';
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import type { DurableKind } from '../../actors/resources/index.ts';
 import { shortDuration } from '../../schemas/time.ts';
 import type { ExploreChart } from './result.ts';
 
@@ -22,8 +22,8 @@ export class KindChart {
   readonly edges = new Map<AnyTransitionDefinition, Edge>();
 
   /** Empty for handlers, whose machine is not the user's. */
-  constructor({ kind: { kind }, stepper, handlers }: ActorDefinition) {
-    const { charts } = stepper!;
+  constructor({ kind: { kind }, stepper, handlers }: DurableKind) {
+    const { charts } = stepper;
     const machines = new Map<AnyStateMachine, string>(handlers ? [] : [[charts.root.machine, kind]]);
     for (const [machine, prefix] of machines) {
       for (const node of nodesOf(machine.root)) this.#add(node, [prefix, ...node.path].join('.'));
@@ -54,15 +54,15 @@ export class KindChart {
   }
 }
 
-const CHARTS = new WeakMap<ActorDefinition, KindChart>();
+const CHARTS = new WeakMap<DurableKind, KindChart>();
 
-export function chartOf(definition: ActorDefinition): KindChart {
+export function chartOf(definition: DurableKind): KindChart {
   if (!CHARTS.has(definition)) CHARTS.set(definition, new KindChart(definition));
   return CHARTS.get(definition)!;
 }
 
 /** A transition to a history state points at the parent of that state. */
-export function describeChart(definition: ActorDefinition): ExploreChart {
+export function describeChart(definition: DurableKind): ExploreChart {
   const { states, edges } = chartOf(definition);
   const nameOf = (node: AnyStateNode) => states.get(node) ?? states.get(node.parent!)!;
   return {

@@ -1,6 +1,6 @@
 // Sends the events of one run as a client, and records their outcomes and the errors of their steps.
-import { asCaller, asDurable, isPresenceEvent, messageOf, readStored } from '../../actors/machines/index.ts';
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import { asCaller, isPresenceEvent, messageOf, readStored } from '../../actors/machines/index.ts';
+import type { DurableKind } from '../../actors/resources/index.ts';
 import type { ActorRef, TypedKind } from '../../client/handle.ts';
 import type { ErrorHook } from '../../messaging/error-hook.ts';
 import { RESERVED_EVENT } from '../../messaging/user-event.ts';
@@ -33,7 +33,7 @@ export class Clients {
     this.#followers = new Followers(run, actors);
   }
 
-  create(definition: ActorDefinition, id: string, spec: object): void {
+  create(definition: DurableKind, id: string, spec: object): void {
     const { kind } = definition.kind;
     const label = `${kind} ${id}`;
     if (this.created.has(label) || this.#actors.find(label)) return;
@@ -47,7 +47,7 @@ export class Clients {
     );
   }
 
-  send(definition: ActorDefinition, step: SendStep): void {
+  send(definition: DurableKind, step: SendStep): void {
     const { app, knowledge, tell, bare } = this.#run;
     const { kind, id, caller = callersOf(app)[0] } = step;
     const event: SampleEvent = readStored(step.event);
@@ -87,7 +87,7 @@ export class Clients {
   }
 
   async #follow(
-    definition: ActorDefinition,
+    definition: DurableKind,
     { kind, id, event: { type } }: SendStep,
     caller?: string,
   ): Promise<void> {
@@ -120,13 +120,13 @@ export class Clients {
   };
 
   /** The fields that the machine reads from an empty input. With `mustStart`, one that throws needs a sample. */
-  inputFields(definition: ActorDefinition, id: string, mustStart: boolean): readonly string[] {
+  inputFields(definition: DurableKind, id: string, mustStart: boolean): readonly string[] {
     const { knowledge, world } = this.#run;
     const { kind } = definition.kind;
     if (knowledge.inputs.has(kind)) return knowledge.inputs.get(kind)!;
     const read = new Set<string>();
     const spec = initialSpecOf(definition, id) ?? {};
-    const start = (input: object) => asDurable(definition).stepper.start(input, world.clock.now(), id);
+    const start = (input: object) => definition.stepper.start(input, world.clock.now(), id);
     const error = this.#attempt(() => start(watchingFields(spec, (field) => read.add(field))));
     if (error && read.size > 0 && mustStart) knowledge.noteReads(kind, [...read]);
     // A machine that copies its whole input reads the fields later, from its context.
@@ -155,7 +155,7 @@ export class Clients {
   }
 
   async #request(
-    definition: ActorDefinition,
+    definition: DurableKind,
     { id, event, caller }: Omit<ExploredCall, 'outcome'>,
   ): Promise<Outcome> {
     const actor = this.#handle(definition, id);
@@ -189,12 +189,12 @@ export class Clients {
     }
   }
 
-  #handle(definition: ActorDefinition, id: string): ActorRef<KubeObject, SampleEvent> {
+  #handle(definition: DurableKind, id: string): ActorRef<KubeObject, SampleEvent> {
     return this.#run.world.client.actor(definition as TypedKind<KubeObject, SampleEvent>, { id });
   }
 
   /** Without a schema, only the machine shows whether an event has fields. A guessed value could be a false alarm. */
-  #findFields(definition: ActorDefinition, { kind, id, event: { type } }: SendStep): void {
+  #findFields(definition: DurableKind, { kind, id, event: { type } }: SendStep): void {
     const read = new Set<string>();
     const event = { type, at: this.#run.world.clock.now() };
     this.#probe(definition, id, () => watchingFields(event, (field) => read.add(field)));
@@ -202,8 +202,8 @@ export class Clients {
   }
 
   /** Computes the machine's step without committing it, and returns what it throws. */
-  #probe(definition: ActorDefinition, id: string, event: () => SampleEvent): unknown {
-    const { stepper, layout, kind, handlers } = asDurable(definition);
+  #probe(definition: DurableKind, id: string, event: () => SampleEvent): unknown {
+    const { stepper, layout, kind, handlers } = definition;
     if (handlers) return undefined;
     const [actor, nowMs] = [this.#actors.find(`${kind.kind} ${id}`), this.#run.world.clock.now()];
     return this.#attempt(() => {
@@ -230,6 +230,6 @@ export class Clients {
   }
 }
 
-export function initialSpecOf({ initialSpec, kind }: ActorDefinition, id: string): object | undefined {
+export function initialSpecOf({ initialSpec, kind }: DurableKind, id: string): object | undefined {
   return initialSpec?.({ plural: kind.plural, namespace: 'default', name: id }) as object | undefined;
 }

@@ -1,11 +1,11 @@
 // Finds the user's functions and retry policies in a kind's machines.
 import type { AnyActorLogic, AnyStateMachine, AnyTransitionDefinition } from 'xstate';
 import { isRetryMachine, nodesOf, policyOf } from '../../actors/machines/index.ts';
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import type { DurableKind } from '../../actors/resources/index.ts';
 
 /** `name` is that of the logic, or the ID of an invoke with inline logic. */
-function logicOf({ stepper }: ActorDefinition, name: string): AnyActorLogic | undefined {
-  for (const { machine, sources } of stepper!.charts.all) {
+function logicOf({ stepper }: DurableKind, name: string): AnyActorLogic | undefined {
+  for (const { machine, sources } of stepper.charts.all) {
     const invoke = nodesOf(machine.root)
       .flatMap((node) => node.invoke)
       .find(({ id }) => id === name);
@@ -16,12 +16,12 @@ function logicOf({ stepper }: ActorDefinition, name: string): AnyActorLogic | un
 }
 
 /** Undefined without `withRetry`. */
-export function attemptsOf(definition: ActorDefinition, name: string): number | undefined {
+export function attemptsOf(definition: DurableKind, name: string): number | undefined {
   return policyOf(logicOf(definition, name))?.attempts;
 }
 
 /** The function that was passed to `fromPromise`. */
-export function promiseCode(definition: ActorDefinition, name: string): unknown {
+export function promiseCode(definition: DurableKind, name: string): unknown {
   const logic = logicOf(definition, name);
   if (!logic || !isRetryMachine(logic)) return logic?.config;
   return (Object.values((logic as AnyStateMachine).implementations.actors)[0] as AnyActorLogic).config;

@@ -1,6 +1,6 @@
 // What a client can send to a kind: the user's samples, or the types of its chart with fields from its schema.
 import { isInternalMethod, isPresenceEvent, toJson } from '../../actors/machines/index.ts';
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import type { DurableKind } from '../../actors/resources/index.ts';
 import { eventSchemaOf } from '../../library/http/openapi.ts';
 import type { Random } from '../../messaging/ports.ts';
 import { RESERVED_EVENT } from '../../messaging/user-event.ts';
@@ -30,10 +30,10 @@ const stored = <T>(value: T): T => JSON.parse(JSON.stringify(toJson(value, 'the 
 export class KindEvents {
   /** The types that a client can send, each with the schemas that describe it. */
   readonly types = new Map<string, Schema[]>();
-  readonly #definition: ActorDefinition;
+  readonly #definition: DurableKind;
   readonly #document: object;
 
-  constructor(definition: ActorDefinition) {
+  constructor(definition: DurableKind) {
     const { kind, machine, replies = {}, eventCodec } = definition;
     const root: Schema = eventCodec ? eventSchemaOf(definition) : {};
     this.#definition = definition;
@@ -213,7 +213,7 @@ export class AppEvents {
   /** What a client can do with this actor now. Errors: `BAD_REQUEST` for a sample. */
   offers(
     run: Run,
-    definition: ActorDefinition,
+    definition: DurableKind,
     id: string,
     dice: Dice,
   ): { creation?: CreateStep; candidates: Candidate[] } {
@@ -246,7 +246,7 @@ export class AppEvents {
   }
 
   /** Errors: `BAD_REQUEST` if no release of the kind has the event. */
-  #isKnown(run: Run, definition: ActorDefinition, type: string): boolean {
+  #isKnown(run: Run, definition: DurableKind, type: string): boolean {
     const events = this.of(run, definition);
     if (events.knows(type)) return true;
     const { kind } = definition.kind;
@@ -260,7 +260,7 @@ export class AppEvents {
     );
   }
 
-  of({ app, knowledge }: Run, definition: ActorDefinition): KindEvents {
+  of({ app, knowledge }: Run, definition: DurableKind): KindEvents {
     const name = `${app.kinds.includes(definition)} ${definition.kind.kind}`;
     if (!this.#events.has(name))
       this.#events.set(name, new KindEvents(definition).addNames(knowledge.sources));

@@ -1,19 +1,19 @@
 // The pages that follow actors in one run. They report as a web process does, which outlives the replicas.
 import { membersOf } from '../../actors/machines/index.ts';
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import type { DurableKind } from '../../actors/resources/index.ts';
 import { resolveActor } from '../../messaging/actor-address.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import { PresenceReporter } from '../../messaging/presence.ts';
 import { poll } from '../../messaging/retry.ts';
 import type { Actors } from './actors.ts';
-import type { ExploredApp } from './options.ts';
+import type { CheckedApp } from './options.ts';
 import type { RunScope } from './scope.ts';
 
 const DEFAULT_CALLERS = ['ada', 'bob'];
 /** A run goes on after this time without the change, which the actor may refuse. It covers a crash. */
 const CHANGE_MS = 30_000;
 
-export function callersOf({ callers, kinds, from = [] }: ExploredApp): readonly string[] {
+export function callersOf({ callers, kinds, from = [] }: CheckedApp): readonly string[] {
   return callers ?? ([...kinds, ...from].some(({ presence }) => presence) ? DEFAULT_CALLERS : []);
 }
 
@@ -29,7 +29,7 @@ export class Followers {
   }
 
   /** Resolves to whether the actor has got the change. */
-  async set({ kind }: ActorDefinition, id: string, caller: string, follows: boolean): Promise<boolean> {
+  async set({ kind }: DurableKind, id: string, caller: string, follows: boolean): Promise<boolean> {
     const { world, tell } = this.#run;
     const label = `${kind.kind} ${id}`;
     const page = `${label} ${caller}`;

@@ -1,6 +1,6 @@
 // What an exploration could not test.
 import { messageOf } from '../../actors/machines/index.ts';
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import type { DurableKind } from '../../actors/resources/index.ts';
 import { lineOfError } from '../../messaging/system/source-lines.ts';
 import type { Thrown } from './knowledge.ts';
 import type { Reported, ReportParts } from './report.ts';
@@ -104,7 +104,7 @@ function mayBeChance({ cause, runs }: Thrown): boolean {
 export interface MissingSample {
   /** `Kind.type`, or `Kind` for an input. */
   readonly name: string;
-  readonly definition: ActorDefinition;
+  readonly definition: DurableKind;
   readonly text: string;
 }
 

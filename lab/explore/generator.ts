@@ -1,6 +1,6 @@
 // Chooses the steps of each run from the state of its actors. It prefers transitions that no run has taken, aims at the
 // moments around timers and results, and continues from runs that reached something new.
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import type { DurableKind } from '../../actors/resources/index.ts';
 import type { Random } from '../../messaging/ports.ts';
 import { activeNodes, initialNodes } from './chart.ts';
 import { type AppEvents, DEFAULT_IDS } from './events.ts';
@@ -162,7 +162,7 @@ export class Generator {
     return weighted(this.#random, choices)?.();
   }
 
-  #choices(run: Run, mix: Mix, definition: ActorDefinition, id: string): [() => Step | undefined, number][] {
+  #choices(run: Run, mix: Mix, definition: DurableKind, id: string): [() => Step | undefined, number][] {
     const { actors, knowledge } = run;
     const { kind } = definition.kind;
     const dice = { random: this.#random, edgeRate: mix.edgeRate };

@@ -1,5 +1,5 @@
 // What a user gives to `explore`, and its validation. The comments of the options are the reference.
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import type { ActorDefinition, DurableKind } from '../../actors/resources/index.ts';
 import { isCaller } from '../../messaging/caller.ts';
 import { isPlainObject } from '../../schemas/json.ts';
 import {
@@ -226,8 +226,13 @@ export function hasInvariant({ always, whenIdle, atRest }: ExploredApp): boolean
   return Boolean(always ?? whenIdle ?? atRest);
 }
 
+export interface CheckedApp extends ExploredApp {
+  readonly kinds: readonly DurableKind[];
+  readonly from?: readonly DurableKind[];
+}
+
 /** Errors: `BAD_REQUEST`. */
-export function checkApp(app: ExploredApp): void {
+export function checkApp(app: ExploredApp): asserts app is CheckedApp {
   if (!app) refuse('app', 'must be an object with kinds, or a function that returns one');
   checkArgument(APP_OPTIONS, app, 'app');
   const names = app.kinds.map(({ kind }) => kind.kind);

@@ -1,6 +1,6 @@
 // Crashes, deploys and rollbacks of the application in one run. One of them happens at a time.
 import { messageOf } from '../../actors/machines/index.ts';
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import type { DurableKind } from '../../actors/resources/index.ts';
 import { newestVersion } from '../../actors/runtime/index.ts';
 import { requestRollback } from '../../client/actor-rollback.ts';
 import { hasCode } from '../../schemas/errors.ts';
@@ -21,17 +21,17 @@ export class Replicas {
   isEarlier = false;
   hasRolledBack = false;
   readonly #run: RunScope;
-  readonly #prepare: (definition: ActorDefinition) => ActorDefinition;
+  readonly #prepare: (definition: DurableKind) => DurableKind;
   #serial = 1;
   #crashes = 0;
   #crashedMs = 0;
 
-  constructor(run: RunScope, prepare: (definition: ActorDefinition) => ActorDefinition) {
+  constructor(run: RunScope, prepare: (definition: DurableKind) => DurableKind) {
     this.#run = run;
     this.#prepare = prepare;
   }
 
-  get kinds(): readonly ActorDefinition[] {
+  get kinds(): readonly DurableKind[] {
     return this.isEarlier ? this.#run.app.from! : this.#run.app.kinds;
   }
 
@@ -96,7 +96,7 @@ export class Replicas {
     });
   }
 
-  async #roll(kinds: readonly ActorDefinition[], release: string): Promise<void> {
+  async #roll(kinds: readonly DurableKind[], release: string): Promise<void> {
     const { world, tell } = this.#run;
     tell(() => `a replica of the ${release} release starts`);
     await this.#start(this.#serial + 1, kinds);
@@ -106,7 +106,7 @@ export class Replicas {
     await world.clock.sleep(MIXED_MS);
   }
 
-  #start(serial: number, kinds: readonly ActorDefinition[]): Promise<void> {
+  #start(serial: number, kinds: readonly DurableKind[]): Promise<void> {
     return this.#run.world.start(`replica-${serial}`, kinds.map(this.#prepare));
   }
 

@@ -16,7 +16,7 @@ import { Clients } from './clients.ts';
 import { identityOf } from './findings.ts';
 import { noting, thrownBy } from './invariants.ts';
 import type { Knowledge } from './knowledge.ts';
-import { type AppSource, checkApp, type ExploredApp, type ExploredState } from './options.ts';
+import { type AppSource, type CheckedApp, checkApp, type ExploredState } from './options.ts';
 import { Replicas } from './replicas.ts';
 import type { ExploreFailure, Finding } from './result.ts';
 import { Reviews } from './reviews.ts';
@@ -64,7 +64,7 @@ export interface RunOptions {
 export type Execute = (options: Omit<RunOptions, 'source' | 'knowledge'>) => Promise<Run>;
 
 export class Run implements RunScope {
-  readonly app: ExploredApp;
+  readonly app: CheckedApp;
   readonly world: ExploreWorld;
   readonly knowledge: Knowledge;
   readonly actors: Actors;
@@ -119,7 +119,7 @@ export class Run implements RunScope {
     });
   }
 
-  private constructor(app: ExploredApp, world: ExploreWorld, options: RunOptions) {
+  private constructor(app: CheckedApp, world: ExploreWorld, options: RunOptions) {
     this.app = app;
     this.world = world;
     this.#options = options;

@@ -4,7 +4,7 @@ import { NotJsonError } from '../../actors/machines/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { BareEvents } from './bare-events.ts';
 import type { Knowledge } from './knowledge.ts';
-import type { ExploredApp } from './options.ts';
+import type { CheckedApp } from './options.ts';
 import type { Finding } from './result.ts';
 import type { Choice } from './steps.ts';
 import type { ExploreWorld } from './world.ts';
@@ -12,7 +12,7 @@ import type { ExploreWorld } from './world.ts';
 const MAX_VALUE_LENGTH = 100;
 
 export interface RunScope {
-  readonly app: ExploredApp;
+  readonly app: CheckedApp;
   readonly world: ExploreWorld;
   readonly knowledge: Knowledge;
   readonly bare: BareEvents;

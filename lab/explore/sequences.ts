@@ -2,7 +2,7 @@
 // shows what can follow it: each event at each moment after its last one, and each fault of the work since then.
 // A moment at which the actors and their work are as at an earlier one is not continued.
 import { isDeepStrictEqual } from 'node:util';
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import type { DurableKind } from '../../actors/resources/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import type { Random } from '../../messaging/ports.ts';
 import { sha256 } from '../../messaging/system/digest.ts';
@@ -153,7 +153,7 @@ export class ShortSequences {
     });
   }
 
-  #steps(run: Run, definition: ActorDefinition, id: string, random: () => Random, isMoving: boolean): Step[] {
+  #steps(run: Run, definition: DurableKind, id: string, random: () => Random, isMoving: boolean): Step[] {
     const { machine, kind } = definition;
     const { creation, candidates } = this.#events.offers(run, definition, id, {
       random: random(),

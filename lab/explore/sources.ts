@@ -1,5 +1,5 @@
 // Where the values of a kind without schemas come from: the file of samples, or else the TypeScript types.
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import type { DurableKind } from '../../actors/resources/index.ts';
 import { orElse } from '../../schemas/errors.ts';
 import { refuse } from '../../schemas/options.ts';
 import type { ExploreOptions } from './options.ts';
@@ -48,24 +48,24 @@ export class ValueSources {
   }
 
   /** The names of this kind that have samples or a type. */
-  namesOf(definition: ActorDefinition): string[] {
+  namesOf(definition: DurableKind): string[] {
     const typed = typeof this.#types === 'object' ? this.#types.of(definition).keys() : [];
     return [...this.samples.keys(), ...typed].filter((name) => name.split('.')[0] === definition.kind.kind);
   }
 
   /** The schema of the type, or why there is none. */
-  typeOf(definition: ActorDefinition, name: string): Schema | string {
+  typeOf(definition: DurableKind, name: string): Schema | string {
     if (typeof this.#types !== 'object') return `${this.#types}`;
     return this.#types.of(definition).get(name) ?? `none is declared in ${this.#file} or its imports`;
   }
 
-  schemaOf(definition: ActorDefinition, name: string): Schema | undefined {
+  schemaOf(definition: DurableKind, name: string): Schema | undefined {
     const type = this.#types && this.typeOf(definition, name);
     return typeof type === 'object' ? type : undefined;
   }
 
   /** True if clients create the actors with an input from here. The function `createOnMessage` takes precedence. */
-  hasInput(definition: ActorDefinition): boolean {
+  hasInput(definition: DurableKind): boolean {
     const { kind, isPlain, initialSpec } = definition;
     if (this.samples.has(kind.kind)) return true;
     if (!isPlain || !this.schemaOf(definition, kind.kind)) return false;

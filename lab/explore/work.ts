@@ -11,7 +11,7 @@ import {
   Refusal,
   readStored,
 } from '../../actors/machines/index.ts';
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import type { DurableKind } from '../../actors/resources/index.ts';
 import {
   type InvocationResult,
   type ObservedMutation,
@@ -123,8 +123,8 @@ export class Work {
   };
 
   /** The definition with effects that this class controls. */
-  readonly prepare = (definition: ActorDefinition): ActorDefinition => {
-    const isOwn = (name: string) => name !== DELETE_SELF && definition.stepper!.charts.effects.has(name);
+  readonly prepare = (definition: DurableKind): DurableKind => {
+    const isOwn = (name: string) => name !== DELETE_SELF && definition.stepper.charts.effects.has(name);
     const effects = Object.entries(definition.effects).map(([name, perform]) => [
       name,
       isOwn(name) ? this.#effect(name, perform) : perform,

@@ -1,6 +1,6 @@
 // The simulated world of one run: replicas as `serve` starts them, their store, and no cluster.
 
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import type { DurableKind } from '../../actors/resources/index.ts';
 import type { ActorRecord } from '../../actors/runtime/index.ts';
 import { type Standalone, startStandalone } from '../../actors/user-kinds/standalone.ts';
 import { skippableMs } from '../../messaging/background-clock.ts';
@@ -61,7 +61,7 @@ export class ExploreWorld extends SimCluster {
   }
 
   /** Errors: those of `serve`. */
-  async start(name: string, definitions: readonly ActorDefinition[]): Promise<void> {
+  async start(name: string, definitions: readonly DurableKind[]): Promise<void> {
     const replica: Replica = { process: this.newProcess(name) };
     this.#replicas.set(name, replica);
     const world = { ...replica.process.world, ...this.hooks };

@@ -1,4 +1,5 @@
 // The steps for users' kinds in a simulation: messages for their streams, and deploys of their releases.
+import { isDurable } from '../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../actors/resources/index.ts';
 import { ClusterStreams, createStreams } from '../../library/cluster-streams.ts';
 import { jetStreamOf } from '../../messaging/jetstream.ts';
@@ -21,7 +22,9 @@ export async function openStreams(
   definitions: readonly ActorDefinition[],
 ): Promise<ClusterStreams | undefined> {
   const streams = new Map(Object.entries(declared));
-  for (const { stream, subject = '>' } of definitions.flatMap(({ subscribes = [] }) => subscribes)) {
+  for (const { stream, subject = '>' } of definitions
+    .filter(isDurable)
+    .flatMap(({ subscribes = [] }) => subscribes)) {
     const known = streams.get(stream) ?? [];
     if (Object.hasOwn(declared, stream) || known.includes(subject)) continue;
     if (/^[*>]/.test(subject) || known.some((other) => subjectsOverlap(subject, other)))

@@ -1,6 +1,6 @@
 // The simulated world of a scenario: production hosts and agents, the user's kinds, and simulated containers.
 import { DEFINITIONS } from '../../actors/host.ts';
-import type { EffectScope, PerformEffect } from '../../actors/machines/index.ts';
+import { type EffectScope, isDurable, type PerformEffect } from '../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../actors/resources/index.ts';
 import type { ActorRecord } from '../../actors/runtime/index.ts';
 import type { ClusterStreams } from '../../library/cluster-streams.ts';
@@ -148,6 +148,7 @@ export class SimWorld extends SimCluster implements LabWorld {
   createsOnMessage(name: string): boolean {
     return [...this.#releases.values()]
       .flat()
+      .filter(isDurable)
       .some(({ kind, initialSpec }) => kind.kind === name && initialSpec);
   }
 

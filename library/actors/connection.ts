@@ -1,4 +1,5 @@
 // Connects an app to its store: in memory, in a directory, or on NATS.
+import { asDurable } from '../../actors/machines/index.ts';
 import { subscriptionsNeeded } from '../../actors/user-kinds/subscription-count.ts';
 import { diskFull, MIN_DISK_BYTES } from '../../messaging/buckets.ts';
 import { memoryNetwork } from '../../messaging/memory/index.ts';
@@ -33,7 +34,7 @@ export async function connect(options: ServeOptions, ports: Ports, name: string)
   const target = await resolveTarget(natsTargetOf(nats));
   const subscriptions = {
     sharesSubscriptions: true,
-    subscriptionsNeeded: subscriptionsNeeded(options.kinds),
+    subscriptionsNeeded: subscriptionsNeeded(options.kinds.map(asDurable)),
   };
   const connection = await connectNats({ ...target, ...ports, ...subscriptions, name }).catch(
     throwWithNextStep,

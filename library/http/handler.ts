@@ -1,7 +1,7 @@
 // Serves an application's actors over HTTP, as a function from a Request to a Response. Any replica can answer any
 // request. No actor is read or sent to before `authorize` has allowed it.
 import { isInternalMethod } from '../../actors/machines/index.ts';
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import type { DurableKind } from '../../actors/resources/index.ts';
 import { resolveActor } from '../../messaging/actor-address.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -153,7 +153,7 @@ class Routes {
 
   async #describe(request: Request): Promise<AnyResponse> {
     const { kinds, basePath } = this.#services.settings;
-    const allowed: ActorDefinition[] = [];
+    const allowed: DurableKind[] = [];
     let refusal: AnyResponse | undefined;
     for (const definition of kinds) {
       const access = { action: 'describe', kind: definition.kind.kind } as const;

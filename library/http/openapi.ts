@@ -1,7 +1,7 @@
 // Describes the handler's routes as an OpenAPI 3.1 document, from the kinds' event schemas and statecharts.
 import type * as t from 'io-ts';
 import { isInternalMethod, isPresenceEvent } from '../../actors/machines/index.ts';
-import { type ActorDefinition, statechartOf } from '../../actors/resources/index.ts';
+import { type DurableKind, statechartOf } from '../../actors/resources/index.ts';
 import { MAX_RANGE_ENTRIES } from '../../messaging/actor-log.ts';
 import { RESERVED_EVENT } from '../../messaging/user-event.ts';
 import { embeddedJsonSchema, isStandardSchema } from '../../schemas/custom/standard-schema.ts';
@@ -63,7 +63,7 @@ const LOG_RANGE = object(
   ['uid', 'first', 'last', 'from', 'through', 'entries'],
 );
 
-export function openApiOf(kinds: readonly ActorDefinition[], basePath: string): object {
+export function openApiOf(kinds: readonly DurableKind[], basePath: string): object {
   const refused = { ...BOOLEAN, description: 'The actor has refused the event, and `message` is its reason' };
   const fields = { code: { enum: Object.keys(ERRORS) }, message: STRING, applied: BOOLEAN, refused };
   const problem = object(fields, ['code', 'message']);
@@ -76,7 +76,7 @@ export function openApiOf(kinds: readonly ActorDefinition[], basePath: string): 
   };
 }
 
-function pathsOf(definition: ActorDefinition): object {
+function pathsOf(definition: DurableKind): object {
   const { kind } = definition.kind;
   const path = `/${pluralOf(definition)}/{id}`;
   const snapshot = ref(`${kind}Snapshot`);
@@ -139,7 +139,7 @@ function pathsOf(definition: ActorDefinition): object {
   };
 }
 
-function schemasOf(definition: ActorDefinition): Record<string, Schema> {
+function schemasOf(definition: DurableKind): Record<string, Schema> {
   const { kind } = definition.kind;
   const roots = Object.keys(definition.machine.states);
   return {
@@ -155,7 +155,7 @@ function schemasOf(definition: ActorDefinition): Record<string, Schema> {
   };
 }
 
-export function eventSchemaOf(definition: ActorDefinition): Schema {
+export function eventSchemaOf(definition: DurableKind): Schema {
   const { eventCodec, machine, replies = {}, kind } = definition;
   if (eventCodec && !isStandardSchema(eventCodec)) return schemaOf(describe(eventCodec as t.Mixed));
   const given =

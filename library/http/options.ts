@@ -1,5 +1,6 @@
 // The options of `app.handler()`, with their defaults and validation.
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import { asDurable } from '../../actors/machines/index.ts';
+import type { ActorDefinition, DurableKind } from '../../actors/resources/index.ts';
 import { labelErrors } from '../../schemas/names.ts';
 import {
   checkArgument,
@@ -74,7 +75,10 @@ export interface HandlerLimits {
 
 const LIMITS: HandlerLimits = { bodyBytes: 65_536, requests: 1_000, streams: 2_000, streamMs: 300_000 };
 
-export type Settings = Required<Omit<HandlerOptions, 'limits'>> & { readonly limits: HandlerLimits };
+export type Settings = Required<Omit<HandlerOptions, 'kinds' | 'limits'>> & {
+  readonly kinds: readonly DurableKind[];
+  readonly limits: HandlerLimits;
+};
 
 export function isBasePath(path: unknown): boolean {
   return typeof path === 'string' && /^\/[\w.~/-]*$/.test(path);
@@ -110,13 +114,8 @@ export function settingsOf(
   ownNamespace = 'default',
 ): Settings {
   checkArgument(handlerOptions(served), options ?? {}, 'options');
-  const {
-    authorize,
-    basePath = '/actors',
-    kinds = served,
-    namespace = ownNamespace,
-    hideExceptions = true,
-  } = options;
+  const { authorize, basePath = '/actors', namespace = ownNamespace, hideExceptions = true } = options;
+  const kinds = (options.kinds ?? served).map(asDurable);
   for (const names of [kinds.map(pluralOf), kinds.map(({ kind }) => kind.kind)]) {
     const twice = names.find((name, index) => names.indexOf(name) !== index);
     if (twice) refuse('options.kinds', `two kinds are named "${twice}": give each a handler of its own`);

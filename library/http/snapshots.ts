@@ -2,7 +2,6 @@
 // release decides what is public, even for an actor that an earlier release stored. Pure.
 import type { StateValue } from 'xstate';
 import {
-  asDurable,
   type DurableDefinition,
   isOutdated,
   readStored,
@@ -10,7 +9,7 @@ import {
   type State,
   upgradeStep,
 } from '../../actors/machines/index.ts';
-import { type ActorDefinition, withStoredParts } from '../../actors/resources/index.ts';
+import { type DurableKind, withStoredParts } from '../../actors/resources/index.ts';
 import { type ActorRecord, inNewestVersion } from '../../actors/runtime/index.ts';
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
 import { idOf } from '../../schemas/custom/actor-name.ts';
@@ -22,7 +21,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 
 /** One actor of a kind. */
 export interface Target {
-  readonly definition: ActorDefinition;
+  readonly definition: DurableKind;
   readonly id: ActorId;
 }
 
@@ -39,7 +38,7 @@ export function uidOf({ record }: Version): string | undefined {
 
 /** Throws what the kind's `publicContext` throws. */
 export function publicSnapshot(target: Target, { revision, record }: Version, nowMs: number): PublicSnapshot {
-  const definition = asDurable(target.definition);
+  const { definition } = target;
   const found = record
     ? storedState(definition, target.id, record, nowMs)
     : initialState(definition, target.id, nowMs);
@@ -94,7 +93,7 @@ function initialState(definition: DurableDefinition, id: ActorId, nowMs: number)
   }
 }
 
-function inChart({ machine }: ActorDefinition, value: unknown): { tags: string[]; isDone: boolean } {
+function inChart({ machine }: DurableKind, value: unknown): { tags: string[]; isDone: boolean } {
   try {
     const { tags, status } = machine.resolveState({ value: value as StateValue, context: {} });
     return { tags: [...tags], isDone: status === 'done' };

@@ -77,7 +77,7 @@ const KIND = [
   'actors/runtime/limits.ts ActorLimits limits',
 ];
 const DEFINITION = [
-  'actors/resources/definition/definition.ts ActorDefinition',
+  'actors/resources/definition/definition.ts ResourceFields',
   'actors/machines/definition/definition.ts ControllerDefinition',
   'actors/machines/definition/definition.ts CommonDefinition',
   'actors/runtime/store/record/versions.ts RecordCodec',

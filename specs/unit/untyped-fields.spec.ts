@@ -26,6 +26,10 @@ async function readsFields(client: Client, state: ClusterState, base: ActorDefin
   (({ context }) => context.size) satisfies (scope: toolkit.ObserveScope) => number;
   ({ validate: ({ object }) => void object.data.size }) satisfies Admission;
   (async (params) => ({ type: params.next })) satisfies PerformEffect;
+  ({ size: ({ context }) => context.size }) satisfies Extract<
+    ActorDefinition,
+    { stepper: object }
+  >['replies'];
   defineActor({
     ...base,
     kind: {
@@ -35,7 +39,6 @@ async function readsFields(client: Client, state: ClusterState, base: ActorDefin
       updateRules: (before, after) => void (before.data.size === after.data.size),
     },
     status: ({ context }) => ({ size: context.size }),
-    replies: { size: ({ context }) => context.size },
     observe: ({ context }) => ({ type: context.next }),
     watches: [
       { kind: base, references: (object) => [object.spec.name] },

@@ -30,7 +30,7 @@ import {
   withoutDeadline,
 } from './decide.ts';
 import { traceOfStep } from './decide-work.ts';
-import type { Commit, DurableTurn, Turn } from './turn.ts';
+import type { Commit, DurableTurn } from './turn.ts';
 
 /** Each commit stores all of them. A larger event is taken if it is the only one. */
 export const DEFERRAL_LIMITS = { events: 256, bytes: 64 * 1024 };
@@ -73,7 +73,7 @@ export function decideDeferral(turn: DurableTurn, before: ActorRecord, deferral:
   return { ...storing(record), object: record.object, headers: { [HEADER.result]: 'configured' } };
 }
 
-export function nextRecalled(turn: Turn, record: ActorRecord): Recalled | undefined {
+export function nextRecalled(turn: DurableTurn, record: ActorRecord): Recalled | undefined {
   const { definition } = turn;
   const stillDeferred = new Set<string>();
   for (const entry of record.actor.deferred ?? []) {
@@ -110,7 +110,7 @@ export function nextRecalled(turn: Turn, record: ActorRecord): Recalled | undefi
 }
 
 /** An event that the machine does not take is removed only if its sender is told, or `dropped` names it. */
-export function decideRecall(turn: Turn, record: ActorRecord): Decision {
+export function decideRecall(turn: DurableTurn, record: ActorRecord): Decision {
   const next = nextRecalled(turn, record);
   const built = next?.error && refusalMessage(turn.actor.key, { ...next.entry, error: next.error }, false);
   const isKept = !next || (next.error && !built && turn.message.event.dropped !== next.entry.id);
@@ -123,7 +123,7 @@ export function decideRecall(turn: Turn, record: ActorRecord): Decision {
 }
 
 /** Keeps the deadline RECALL due for as long as the machine would no longer defer one of the stored events. */
-export function withRecall(decision: Commit, turn: Turn): Commit {
+export function withRecall(decision: Commit, turn: DurableTurn): Commit {
   const { record } = decision;
   if (!record.actor.deferred) return decision;
   const { [RECALL]: since = turn.nowMs, ...others } = record.actor.deadlines;

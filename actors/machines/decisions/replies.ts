@@ -14,7 +14,7 @@ import {
   digestOfJson,
   hasKey,
 } from '../../runtime/index.ts';
-import type { DurableDefinition, MachineDefinition } from '../definition/definition.ts';
+import type { DurableDefinition } from '../definition/definition.ts';
 import type { CallNote } from '../definition/outbox-protocol.ts';
 import { reportError } from '../effects/user-code.ts';
 import { bytesOf, MAX_REPLY_BYTES } from '../record/stored-outbox.ts';
@@ -45,7 +45,7 @@ export function withReply(decision: Decision, turn: DurableTurn): Decision {
 }
 
 /** True for an event that has a reply and no transition in any state. */
-export function isQuery(definition: MachineDefinition, event: AnyEventObject): boolean {
+export function isQuery(definition: DurableDefinition, event: AnyEventObject): boolean {
   return (
     declaresReply(definition, event) && !definition.machine.events.some((one) => describes(one, event.type))
   );
@@ -55,7 +55,7 @@ export function isQuery(definition: MachineDefinition, event: AnyEventObject): b
  * True for a query whose outcome need not be stored although it may be repeated. An outbox stores the reply itself, and
  * a query of `defineHandlers` ignores a request ID. With `isRetry`, the client's next event may wait for the outcome.
  */
-export function isReadOnly(definition: MachineDefinition, { origin, event }: ActorMessage): boolean {
+export function isReadOnly(definition: DurableDefinition, { origin, event }: ActorMessage): boolean {
   if (origin.type === 'outbox') return isQuery(definition, event);
   if (definition.kind.functions?.get(event.type) !== 'query' || !hasKey(origin)) return false;
   return typeof origin.identity !== 'object' || !origin.identity.isRetry;
@@ -63,26 +63,26 @@ export function isReadOnly(definition: MachineDefinition, { origin, event }: Act
 
 /** A new note for a call to this kind, which may be only a name or a schema. */
 export function noteOfCall(receiver: unknown, type: string): CallNote {
-  const definition = Object(receiver) as MachineDefinition;
+  const definition = Object(receiver) as DurableDefinition;
   const functions = definition.kind?.functions;
   return (functions ? functions.get(type) === 'query' : isQuery(definition, { type }))
     ? { isQuery: true }
     : {};
 }
 
-function declaresReply({ replies }: MachineDefinition, { type }: AnyEventObject): boolean {
+function declaresReply({ replies }: DurableDefinition, { type }: AnyEventObject): boolean {
   return replies !== undefined && Object.hasOwn(replies, type);
 }
 
 /** True if the sender of an event is answered with the object. */
-export function wantsObject(definition: MachineDefinition, { event, options }: Request): boolean {
+export function wantsObject(definition: DurableDefinition, { event, options }: Request): boolean {
   if (options?.until) return false;
   if (options?.wants) return options.wants === 'object';
   return !options?.mustHandle || !declaresReply(definition, event);
 }
 
 function appliedEvent(
-  definition: MachineDefinition,
+  definition: DurableDefinition,
   { event, options }: Request,
 ): Pick<WaitTicket, 'body' | 'event' | 'isIdGenerated'> {
   const isKept = declaresReply(definition, event) && bytesOf(event) <= MAX_TICKET_EVENT_BYTES;

@@ -4,7 +4,7 @@ import { keyOf } from '../../../messaging/identity.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorMessage, ActorRecord, DeferredEvent } from '../../runtime/index.ts';
 import { nextRecalled, outlastingEvents } from '../decisions/decide-deferred.ts';
-import type { Turn } from '../decisions/turn.ts';
+import type { DurableTurn } from '../decisions/turn.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import {
   callsOfRun,
@@ -56,7 +56,7 @@ export class Deferrals {
   }
 
   /** Stores the next event as a dead letter if the machine does not take it, before the commit that removes it. */
-  beforeRecall(turn: Turn): Promise<ActorMessage> | undefined {
+  beforeRecall(turn: DurableTurn): Promise<ActorMessage> | undefined {
     const { message, before } = turn;
     const next = before && nextRecalled(turn, before);
     if (!next?.error) return undefined;

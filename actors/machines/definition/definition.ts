@@ -106,19 +106,22 @@ export interface CommonDefinition<Own = KubeObject>
   /** Computes the reply to an event for an object that does not exist. Default: the error `NOT_FOUND`. */
   readonly replyIfMissing?: (event: AnyEventObject) => unknown;
   readonly limits?: Partial<ActorLimits>;
+  /** An ordinary machine: the object's spec is its input, and the object is not in its context. */
+  readonly isPlain?: boolean;
 }
 
 /** A built-in kind. */
 export interface ControllerDefinition<Own = KubeObject> extends CommonDefinition<Own> {
   /** Computes the reply to an event from the previous record and the new context. Default: `{ accepted }`. */
   readonly reply?: (event: AnyEventObject, record: ActorRecord, after: State['context']) => unknown;
-  /** An ordinary machine: the object's spec is its input, and the object is not in its context. */
-  readonly isPlain?: boolean;
   /** Throws to reject a step that cannot be stored or performed. Default: none. */
   readonly checkStep?: CheckStep;
+  /** Only a user's kind has one. */
+  readonly stepper?: undefined;
 }
 
-interface DurableFields {
+/** A user's kind. */
+export interface DurableDefinition extends CommonDefinition {
   /** @internal The `requestIds` of a user's kind. */
   readonly keyRetention?: KeyRetention;
   /** @internal */
@@ -160,20 +163,16 @@ interface DurableFields {
   readonly lifecycle?: LifecycleOptions;
 }
 
-/** A user's kind. */
-export interface DurableDefinition extends CommonDefinition, DurableFields {}
+export type MachineDefinition = ControllerDefinition | DurableDefinition;
 
-/** Either of the two, as a program passes it to a host. */
-export interface MachineDefinition<Own = KubeObject>
-  extends ControllerDefinition<Own>,
-    Partial<DurableFields> {}
-
-export function isDurable<T extends MachineDefinition>(definition: T): definition is T & DurableDefinition {
+export function isDurable<T extends MachineDefinition>(
+  definition: T,
+): definition is Extract<T, DurableDefinition> {
   return definition.stepper !== undefined;
 }
 
 /** Errors: `INVALID`. */
-export function asDurable<T extends MachineDefinition>(definition: T): T & DurableDefinition {
+export function asDurable<T extends MachineDefinition>(definition: T): Extract<T, DurableDefinition> {
   if (isDurable(definition)) return definition;
   throw new TroupeError(
     'INVALID',

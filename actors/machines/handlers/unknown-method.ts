@@ -1,9 +1,9 @@
 // Explains an event for which a kind from `defineHandlers` has no function. Pure.
-import type { CommonDefinition, DurableDefinition } from '../definition/definition.ts';
+import type { DurableDefinition } from '../definition/definition.ts';
 
 /** The end of the error's message. It is empty for a machine, and for a mutation or a handler that exists. */
 export function unknownMethodAdvice(
-  definition: CommonDefinition & Partial<Pick<DurableDefinition, 'handlers' | 'replies'>>,
+  definition: Pick<DurableDefinition, 'handlers' | 'replies'>,
   type: string,
 ): string {
   if (!definition.handlers || definition.handlers.names.has(type)) return '';

@@ -5,7 +5,7 @@ import { idOfKey } from '../../../messaging/identity.ts';
 import { definitionKind } from '../../../schemas/custom/definition.ts';
 import type { Releases } from '../../../schemas/custom/releases.ts';
 import { type ActorRecord, type Runtime, UPGRADE, versionOf } from '../../runtime/index.ts';
-import { asDurable, type DurableDefinition, type MachineDefinition } from '../definition/definition.ts';
+import type { DurableDefinition } from '../definition/definition.ts';
 import { isOutdated } from '../lifecycle/release.ts';
 import { withMovedStates } from '../upgrades/rename-states.ts';
 import { nodesOf } from '../xstate/charts.ts';
@@ -42,8 +42,7 @@ export function withMoves(
 }
 
 /** Rewrites the records that a rollback concerns, until the host stops. */
-export function followRollbacks(host: Runtime, given: MachineDefinition): void {
-  const definition = asDurable(given);
+export function followRollbacks(host: Runtime, definition: DurableDefinition): void {
   const { view, world, stopped } = host;
   let isRunning = false;
   let finished: string | undefined;

@@ -11,7 +11,7 @@ import { SERVICE_GROUP } from '../../../messaging/service.ts';
 import type { DeadLetterSpec } from '../../../schemas/dead-letter.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import type { Runtime } from '../../runtime/index.ts';
-import type { MachineDefinition } from '../definition/definition.ts';
+import type { DurableDefinition } from '../definition/definition.ts';
 import { consumerOf } from '../definition/subscription.ts';
 import { letterIdOf, route } from './delivery.ts';
 import { handoverTo } from './handover.ts';
@@ -31,7 +31,7 @@ export interface Rerouted {
 }
 
 /** It serves until the host stops. */
-export function serveRerouting(host: Runtime, consumers: Consumers, definition: MachineDefinition): void {
+export function serveRerouting(host: Runtime, consumers: Consumers, definition: DurableDefinition): void {
   const serve = async (message: Message) => {
     try {
       const request = decode(message.data) as RerouteRequest;
@@ -49,7 +49,7 @@ export function serveRerouting(host: Runtime, consumers: Consumers, definition: 
 async function reroute(
   { cluster, bucket }: Runtime,
   consumers: Consumers,
-  { kind, subscribes = [] }: MachineDefinition,
+  { kind, subscribes = [] }: DurableDefinition,
   { name, message: kept }: RerouteRequest,
 ): Promise<Rerouted> {
   const { stream, sequence } = kept;

@@ -5,7 +5,7 @@ import type { Timer } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Runtime } from '../../runtime/index.ts';
-import { asDurable, type MachineDefinition } from '../definition/definition.ts';
+import type { DurableDefinition } from '../definition/definition.ts';
 import { consumerOf, type StreamSubscription } from '../definition/subscription.ts';
 import { passOnEvent, releasesIn } from '../releases/kind-releases.ts';
 import { STREAMS } from '../xstate/handlers.ts';
@@ -24,7 +24,7 @@ const MAX_RETRY_MS = 5_000;
 export async function checkSubscriptions(
   consumers: Consumers,
   { cluster, bucket, view }: Pick<SubscribingKind, 'cluster' | 'bucket'> & Pick<Runtime, 'view'>,
-  { kind, subscribes = [] }: MachineDefinition,
+  { kind, subscribes = [] }: DurableDefinition,
 ): Promise<void> {
   // A limited credential cannot read the positions of a kind that is not registered yet.
   const hasRun = releasesIn(view, { kind }).checked !== undefined;
@@ -53,7 +53,7 @@ export function isCatchingUp(consumers: Consumers): boolean {
 }
 
 /** They run until the host stops. */
-export function startSubscriptions(host: Runtime, consumers: Consumers, definition: MachineDefinition): void {
+export function startSubscriptions(host: Runtime, consumers: Consumers, definition: DurableDefinition): void {
   serveRerouting(host, consumers, definition);
   for (const subscription of definition.subscribes ?? [])
     void subscribe(host, consumers, definition, subscription);
@@ -62,7 +62,7 @@ export function startSubscriptions(host: Runtime, consumers: Consumers, definiti
 async function subscribe(
   host: Runtime,
   consumers: Consumers,
-  definition: MachineDefinition,
+  definition: DurableDefinition,
   subscription: StreamSubscription,
 ): Promise<void> {
   const { world, stopped } = host;
@@ -73,7 +73,7 @@ async function subscribe(
   const { key, stream } = options;
   const actor = { plural: kind.plural, namespace: '', name: key };
   const isOwner = () => !stopped.aborted && host.accepts(actor);
-  const beforeDrop = () => passOnEvent(host, asDurable(definition), { actor, type: STREAMS, canWait: true });
+  const beforeDrop = () => passOnEvent(host, definition, { actor, type: STREAMS, canWait: true });
   let [failures, revision] = [0, 0];
   let reader: Reader | undefined;
   const isBehind = () => isOwner() && !reader?.hasCaughtUp;
@@ -102,7 +102,7 @@ async function subscribe(
         kind,
         subscription,
         handover,
-        release: asDurable(definition).announced().id,
+        release: definition.announced().id,
         beforeDrop,
       });
       checkOwnership();

@@ -8,7 +8,7 @@ import { hasCode } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { asDurable, isQuery, type ObjectWrite } from '../../machines/index.ts';
 import { type ActorMessage, CREATE, type Decision } from '../../runtime/index.ts';
-import type { ActorDefinition, VerbHost } from '../definition/definition.ts';
+import type { DurableKind, VerbHost } from '../definition/definition.ts';
 import type { PipelineHost } from './chain.ts';
 import { checkCreation } from './creation.ts';
 import type { AdmittedActor } from './pipeline.ts';
@@ -21,7 +21,8 @@ export async function admitFirstMessage(
   host: VerbHost & PipelineHost,
   decide: (creation: ActorMessage, write: ObjectWrite) => Decision,
 ): Promise<Decision> {
-  const { id, definition } = actor;
+  const { id } = actor;
+  const definition = asDurable(actor.definition);
   definition.decodeEvent(message.event);
   const crd = host.view.get(
     keyOf({ plural: definitionKind.plural, namespace: '', name: fromToken(id.plural) }),
@@ -64,10 +65,10 @@ export async function admitFirstMessage(
 }
 
 /** A query creates an actor that follows other objects, or starts with an effect or an invocation. */
-function mustExist(definition: ActorDefinition, object: KubeObject): boolean {
+function mustExist(definition: DurableKind, object: KubeObject): boolean {
   if (definition.observe) return true;
   try {
-    const { stepper, layout } = asDurable(definition);
+    const { stepper, layout } = definition;
     return !stepper.start(layout.inputOf(object)).settled;
   } catch {
     // The machine needs a field that admission sets, so this cannot tell.

@@ -8,7 +8,7 @@ import type { Subjects } from '../../../messaging/subjects.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject, UntypedObject } from '../../../schemas/object.ts';
-import type { MachineDefinition } from '../../machines/index.ts';
+import type { ControllerDefinition, DurableDefinition } from '../../machines/index.ts';
 import type { ActorResponse, Router, Runtime, Sender, View, ViewEntry } from '../../runtime/index.ts';
 import type { KernelLimits } from '../limits.ts';
 import type { Admission } from './admission.ts';
@@ -82,8 +82,8 @@ export interface ActionSubresource {
 
 export type Subresource<Own = KubeObject> = WriteSubresource<Own> | ActionSubresource;
 
-/** `Own` is the type of the objects that the hooks receive. The kernel holds every kind with the default. */
-export interface ActorDefinition<Own = KubeObject> extends MachineDefinition<Own> {
+/** What both sorts of kind declare about their objects. */
+interface ResourceFields<Own> {
   /** An actor controls objects of these kinds, and reconciles when one of them changes. Default: none. */
   readonly owns?: readonly Owns[];
   /** An actor also reconciles when one of these other objects changes. Default: none. */
@@ -126,6 +126,15 @@ export interface ActorDefinition<Own = KubeObject> extends MachineDefinition<Own
   /** Its CustomResourceDefinition is being deleted, so no object may be created. */
   readonly isTerminating?: boolean;
 }
+
+/** A built-in kind, or one from `defineActor`. Every host of the cluster runs it. */
+export interface ControllerKind<Own = KubeObject> extends ControllerDefinition<Own>, ResourceFields<Own> {}
+
+/** A user's kind, from `defineKind({ kind })` or `defineHandlers`. */
+export interface DurableKind extends DurableDefinition, ResourceFields<KubeObject> {}
+
+/** `Own` is the type of the objects that the hooks receive. The kernel holds every kind with the default. */
+export type ActorDefinition<Own = KubeObject> = ControllerKind<Own> | DurableKind;
 
 export function admissionOf({ admission = [] }: ActorDefinition): readonly Admission[] {
   return [admission].flat();

@@ -40,7 +40,7 @@ import {
   versionOf,
   withInputs,
 } from '../../runtime/index.ts';
-import type { ActorDefinition } from '../definition/definition.ts';
+import type { ActorDefinition, DurableKind } from '../definition/definition.ts';
 import { indexRules } from '../index-rules.ts';
 import { fieldProblems } from './check-fields.ts';
 import { BATCH, type CheckHost, checkMethods, type StartingReplica } from './check-methods.ts';
@@ -98,7 +98,7 @@ async function passesSamples(
 
 /** Upgrades each record, and converts it back, without storing the result. */
 async function storedProblems(
-  definition: ActorDefinition & DurableDefinition,
+  definition: DurableKind,
   { world, view, bucket }: CheckHost,
   releases: Releases,
   own: CheckedRelease,

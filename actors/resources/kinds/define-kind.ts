@@ -18,7 +18,7 @@ import type { Kind } from '../../../schemas/kind.ts';
 import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
 import { decodeOrThrow } from '../../../schemas/or-throw.ts';
 import type { EffectScope, MachineRecord } from '../../machines/index.ts';
-import type { ActorDefinition } from '../definition/definition.ts';
+import type { ActorDefinition, ControllerKind, DurableKind } from '../definition/definition.ts';
 import type { Observe } from '../definition/observation.ts';
 import { writeObjects } from '../reconcile/writes.ts';
 import type { ActionOf, StatePath, Unstamped } from './machine-types.ts';
@@ -46,8 +46,8 @@ export type EffectsOf<M extends AnyStateMachine> = {
 
 export interface KindOptions<M extends AnyStateMachine, Plural extends string = string>
   extends Omit<
-    ActorDefinition<ObjectOfPlural<Plural>>,
-    'kind' | 'machine' | 'decodeEvent' | 'effects' | 'status' | 'observe' | 'reply'
+    ControllerKind<ObjectOfPlural<Plural>>,
+    'kind' | 'machine' | 'decodeEvent' | 'effects' | 'status' | 'observe' | 'reply' | 'stepper'
   > {
   readonly schema: Kind<Plural>;
   readonly machine: M;
@@ -75,7 +75,7 @@ const isBuiltIn = (options: object): options is KindOptions<AnyStateMachine> =>
 /** Defines a built-in kind, whose schema has Kubernetes' defaults and validation. */
 export function defineKind<M extends AnyStateMachine, Plural extends string = string>(
   options: KindOptions<M, Plural>,
-): ActorDefinition;
+): ControllerKind;
 /**
  * Defines a kind whose objects are actors that run an xstate machine. Run it in your service with `serve({ kinds })`,
  * in a new cluster with `startCluster({ definitions })`, or in a running cluster with `hostKinds()`.
@@ -101,7 +101,7 @@ export function defineKind<
   PublicEntry = unknown,
 >(
   options: UserKindOptions<Spec, M, Event, Status, Replies, Public, Entry, PublicEntry>,
-): ActorDefinition &
+): DurableKind &
   TypedKind<
     UserObject<Spec, M, Status> & WithSpecInput<Spec> & WithLog<Plain<Entry>>,
     Event,

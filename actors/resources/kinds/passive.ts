@@ -2,7 +2,7 @@
 
 import { setup } from 'xstate';
 import type { Kind } from '../../../schemas/kind.ts';
-import type { ActorDefinition } from '../definition/definition.ts';
+import type { ControllerKind } from '../definition/definition.ts';
 import { defineKind } from './define-kind.ts';
 
 export const passiveMachine = setup({ types: { tags: {} as 'settled' } }).createMachine({
@@ -14,6 +14,6 @@ export const passiveMachine = setup({ types: { tags: {} as 'settled' } }).create
   },
 });
 
-export function passiveActor(kind: Kind): ActorDefinition {
+export function passiveActor(kind: Kind): ControllerKind {
   return defineKind({ schema: kind, machine: passiveMachine });
 }

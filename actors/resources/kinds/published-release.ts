@@ -27,7 +27,7 @@ import {
   WRITES,
 } from '../../machines/index.ts';
 import { newestVersion } from '../../runtime/index.ts';
-import type { ActorDefinition } from '../definition/definition.ts';
+import type { DurableKind } from '../definition/definition.ts';
 import type { Options } from './user-options.ts';
 
 const MAX_RELEASES = 4;
@@ -36,7 +36,7 @@ const MAX_FORMER_METHODS = 256;
 /** For all releases together. An object's annotations may have 256 KiB. */
 const MAX_OUTLINE_BYTES = 128 * 1024;
 
-type Announced = NonNullable<ActorDefinition['announced']>;
+type Announced = DurableKind['announced'];
 
 export function announcedRelease(
   { replies, subscribes }: Options,

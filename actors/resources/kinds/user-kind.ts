@@ -34,7 +34,7 @@ import {
   SPEC_LAYOUT,
   showStored,
 } from '../../machines/index.ts';
-import type { ActorDefinition } from '../definition/definition.ts';
+import type { DurableKind } from '../definition/definition.ts';
 import { type ReferenceWatch, type SelectorWatch, schemaOf } from '../definition/watch.ts';
 import { KIND_OPTIONS } from './option-table.ts';
 import { announcedRelease } from './published-release.ts';
@@ -163,10 +163,10 @@ function presenceOf(
 function publicPartsOf(options: Options, refuse: (text: string) => Error) {
   const { publicContext, publicLog, publicProgress } = options;
   if (publicLog && !options.log) throw refuse('publicLog needs the option log');
-  return { publicContext: publicContext as ActorDefinition['publicContext'], publicLog, publicProgress };
+  return { publicContext: publicContext as DurableKind['publicContext'], publicLog, publicProgress };
 }
 
-function statusFor({ spec, status }: Options, layout: Layout): ActorDefinition['status'] {
+function statusFor({ spec, status }: Options, layout: Layout): DurableKind['status'] {
   return ({ value, context, object, machine }) => {
     const result = resultOf(machine);
     if (!status)
@@ -176,7 +176,7 @@ function statusFor({ spec, status }: Options, layout: Layout): ActorDefinition['
   };
 }
 
-function initialSpecFor({ spec, createOnMessage = !spec }: Options): ActorDefinition['initialSpec'] {
+function initialSpecFor({ spec, createOnMessage = !spec }: Options): DurableKind['initialSpec'] {
   if (createOnMessage === false) return undefined;
   if (createOnMessage === true) return () => ({});
   return ({ name }) => createOnMessage({ id: idOf({ metadata: { name } }) });
@@ -206,9 +206,9 @@ function withQueries(kind: Kind, { machine, replies }: Options): Kind {
   return replies ? { ...kind, queries: Object.keys(replies).filter(isQuery) } : kind;
 }
 
-function repliesFor({ replies }: Options, layout: Layout): ActorDefinition['replies'] {
+function repliesFor({ replies }: Options, layout: Layout): DurableKind['replies'] {
   if (replies === undefined) return undefined;
-  const wrapped = Object.entries(replies as NonNullable<ActorDefinition['replies']>).map(([type, reply]) => [
+  const wrapped = Object.entries(replies as NonNullable<DurableKind['replies']>).map(([type, reply]) => [
     type,
     (state: { readonly context: object }) => reply({ ...state, context: layout.readContext(state.context) }),
   ]);

@@ -7,7 +7,7 @@ import { SERVICE_GROUP } from '../../../messaging/service.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
 import { hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
 import { republish } from '../../machines/index.ts';
-import type { ActorDefinition, Host, VerbHost } from '../../resources/index.ts';
+import type { DurableKind, Host, VerbHost } from '../../resources/index.ts';
 
 /** An annotation of a dead letter: the ServiceAccount of the pod that stored it. */
 export const FROM_POD = 'nats.troupe.dev/service-account';
@@ -17,7 +17,7 @@ interface Republication {
   readonly id: string;
 }
 
-export function withSubscriptionsIn(namespace: string, definition: ActorDefinition): ActorDefinition {
+export function withSubscriptionsIn(namespace: string, definition: DurableKind): DurableKind {
   const subscribes = definition.subscribes?.map((subscription): typeof subscription => ({
     ...subscription,
     actor(message) {

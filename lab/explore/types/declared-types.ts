@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';
-import type { ActorDefinition } from '../../../actors/resources/index.ts';
+import type { DurableKind } from '../../../actors/resources/index.ts';
 import { START_MS } from '../../../messaging/memory/index.ts';
 import { packageFile } from '../../../messaging/system/package-files.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
@@ -27,7 +27,7 @@ type KindTypes = ReadonlyMap<string, Derived>;
 export class DeclaredTypes {
   readonly #declarations: readonly Declaration[];
   readonly #exports: Readonly<Record<string, string>>;
-  readonly #kinds = new WeakMap<ActorDefinition, KindTypes>();
+  readonly #kinds = new WeakMap<DurableKind, KindTypes>();
 
   /** `exports` has the name of the export for each kind that was made of an exported machine. */
   constructor(declarations: readonly Declaration[], exports: Readonly<Record<string, string>> = {}) {
@@ -35,13 +35,13 @@ export class DeclaredTypes {
     this.#exports = exports;
   }
 
-  of(definition: ActorDefinition): KindTypes {
+  of(definition: DurableKind): KindTypes {
     if (!this.#kinds.has(definition)) this.#kinds.set(definition, this.#typesOf(definition));
     return this.#kinds.get(definition)!;
   }
 
   /** Several definitions can have one name, as releases do. A type counts only if those that fit the chart agree. */
-  #typesOf({ kind: { kind }, handlers, machine }: ActorDefinition): KindTypes {
+  #typesOf({ kind: { kind }, handlers, machine }: DurableKind): KindTypes {
     const exported = this.#exports[kind];
     const named = this.#declarations.filter(
       ({ name, isExport }) => name === (exported ?? kind) && isExport === !!exported,

@@ -11,7 +11,7 @@ import {
   targetOf,
   watchAwait,
 } from '../../../actors/machines/index.ts';
-import type { ActorDefinition } from '../../../actors/resources/index.ts';
+import type { DurableKind } from '../../../actors/resources/index.ts';
 import { callerError } from '../../../client/caller-error.ts';
 import { type ActorAddress, resolveActor } from '../../../messaging/actor-address.ts';
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
@@ -64,7 +64,7 @@ export class OtherActors {
 
   readonly send: HandlerScope<unknown>['send'];
 
-  constructor(sender: ActorDefinition, scope: ScopeEnd, open: () => HandlerMessages) {
+  constructor(sender: DurableKind, scope: ScopeEnd, open: () => HandlerMessages) {
     this.scope = scope;
     this.send = sendWith(sender, scope, () => this.use(), this.unused);
     this.open = open;
@@ -146,7 +146,7 @@ export class OtherActors {
 
 /** The `send` of a handler or a mutation. `open` returns what collects the messages. */
 export function sendWith(
-  sender: ActorDefinition,
+  sender: DurableKind,
   scope: ScopeEnd,
   open: () => Pick<HandlerMessages, 'send' | 'sendLimit'>,
   unused: Unused,
@@ -164,14 +164,14 @@ export function sendWith(
         throw new TroupeError('BAD_REQUEST', `"${type}" is a query of ${kind.kind.kind}, so use call for it`);
       const event = eventOf(kind, type, args);
       // The receiver would refuse it only after this handler has committed.
-      (kind as Partial<ActorDefinition>).decodeEvent?.(eventJson(event));
+      (kind as Partial<DurableKind>).decodeEvent?.(eventJson(event));
       messages.send({ to, event, delayMs: (msOf(options.delay) as number | undefined) || undefined });
     }, unused);
   };
 }
 
 /** Throws unless an actor can have this method of its own called later. Errors: `BAD_REQUEST`. */
-export function checkOwnMethod(definition: ActorDefinition, name: string): void {
+export function checkOwnMethod(definition: DurableKind, name: string): void {
   const { kind, functions } = definition.kind;
   if (isPresenceEvent(definition, name))
     throw new TroupeError('BAD_REQUEST', `"${name}" reports presence, so only Troupe may call it`);
@@ -180,7 +180,7 @@ export function checkOwnMethod(definition: ActorDefinition, name: string): void 
 }
 
 /** It is no error, since a function can keep the methods and use them only in some cases. */
-export function warnOfNoMethod({ kind }: ActorDefinition, name: string): void {
+export function warnOfNoMethod({ kind }: DurableKind, name: string): void {
   warnOnce(
     `${kind.kind}.${name}: send or call without a method does nothing; write send(Kind, id).method(input)`,
   );

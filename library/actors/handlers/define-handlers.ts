@@ -10,7 +10,7 @@ import {
   toJson,
   withNewFields,
 } from '../../../actors/machines/index.ts';
-import { type ActorDefinition, defineKind, HANDLERS } from '../../../actors/resources/index.ts';
+import { type DurableKind, defineKind, HANDLERS } from '../../../actors/resources/index.ts';
 import type { TypedKind } from '../../../client/handle.ts';
 import type { Client } from '../../../client/index.ts';
 import type { AskOptions } from '../../../client/types.ts';
@@ -72,7 +72,7 @@ export type HandlersKind<
   Entry = unknown,
   PublicEntry = unknown,
   Internal extends string = never,
-> = ActorDefinition &
+> = DurableKind &
   Callable<Handlers, Queries> &
   TypedKind<
     ObjectOf<State> & WithLog<Plain<Entry>>,
@@ -178,7 +178,7 @@ export function defineHandlers<
   };
 }
 
-function definitionOf(options: HandlersOptions<object, object>): ActorDefinition {
+function definitionOf(options: HandlersOptions<object, object>): DurableKind {
   const {
     state,
     handlers = {},
@@ -227,15 +227,15 @@ function definitionOf(options: HandlersOptions<object, object>): ActorDefinition
       ...queryReplies(queries, stateOf),
     },
     publicContext: ({ context }) => publicState?.(stateOf(context)) ?? {},
-  }) as ActorDefinition;
+  }) as DurableKind;
   const functions = new Map(
     names.map((name) => [name, Object.hasOwn(queries, name) ? 'query' : 'handler'] as const),
   );
-  const definition: ActorDefinition = { ...made, kind: { ...made.kind, functions } };
+  const definition: DurableKind = { ...made, kind: { ...made.kind, functions } };
   return definition;
 }
 
-function methodsOf(definition: ActorDefinition, app: Pick<Client, 'actor'>, id: ActorAddress): object {
+function methodsOf(definition: DurableKind, app: Pick<Client, 'actor'>, id: ActorAddress): object {
   const actor = app.actor(definition as TypedKind<KubeObject, CallEvent>, id);
   const random = systemRandom();
   const callHandler = async (type: string, input: unknown, callOptions: CallOptions = {}) => {
@@ -267,7 +267,7 @@ function outputOf({ call, output, error }: Partial<CallResult>): unknown {
   return output;
 }
 
-function checkSchedules(definition: ActorDefinition): void {
+function checkSchedules(definition: DurableKind): void {
   for (const [name, { event }] of Object.entries(definition.lifecycle?.schedules ?? {})) {
     try {
       checkOwnCall(definition, event);

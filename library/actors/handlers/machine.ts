@@ -4,7 +4,6 @@
 
 import { type AnyActorRef, type AnyStateMachine, assign, fromPromise, setup } from 'xstate';
 import {
-  asDurable,
   CALL_ACTIONS,
   type CallEvent,
   checkTimersOfState,
@@ -110,7 +109,7 @@ function handlerLogic(code: KindCode) {
     if (others.unused.count > 0) warnOfNoMethod(code.kind(), event.type);
     const sends = await others.end(handlers === code.mutations);
     const storedState = storedForm(state, 'state');
-    if (record) checkTimersOfState(record, storedState, asDurable(code.kind()), now);
+    if (record) checkTimersOfState(record, storedState, code.kind(), now);
     const result = storedResult(output, event.type, onLateUse);
     seal();
     return { sends, changes, timers, state: fromJson(storedState, () => {}) as object, output: result };

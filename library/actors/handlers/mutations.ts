@@ -1,7 +1,6 @@
 // Runs the `mutations` of `defineHandlers`. Each runs inside a step, on copies of the stored state and of its input.
 
 import {
-  asDurable,
   CallSends,
   checkTimersOfState,
   failedRunIn,
@@ -13,7 +12,7 @@ import {
   toJson,
   withNewFields,
 } from '../../../actors/machines/index.ts';
-import type { ActorDefinition } from '../../../actors/resources/index.ts';
+import type { DurableKind } from '../../../actors/resources/index.ts';
 import { sendWith, warnOfNoMethod } from './context.ts';
 import { checkResult, errorOf, refuse, storedForm, storedResult } from './errors.ts';
 import { handlerLog } from './log.ts';
@@ -29,7 +28,7 @@ export interface KindCode {
   readonly mutations: Readonly<Record<string, MutationFunction<never>>>;
   readonly log: Log<unknown> | undefined;
   /** The kind itself, once it is defined. */
-  kind(): ActorDefinition;
+  kind(): DurableKind;
 }
 
 export const NO_PROMISE = 'remove async and await, or move it from mutations to handlers';
@@ -89,7 +88,7 @@ export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
       sends: sends?.end(record, logs && { logs, made: run.repeated }),
     };
     const storedState = storedForm(state, 'state');
-    if (record) checkTimersOfState(record, storedState, asDurable(code.kind()), now);
+    if (record) checkTimersOfState(record, storedState, code.kind(), now);
     seal();
     return { returned, storedState };
   } catch (thrown) {

@@ -2,7 +2,7 @@
 
 import { isDate } from 'node:util/types';
 import { fromJson, NAMED_TIMER, type TimerChange, toJson } from '../../../actors/machines/index.ts';
-import type { ActorDefinition } from '../../../actors/resources/index.ts';
+import type { DurableKind } from '../../../actors/resources/index.ts';
 import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { daysAdvice } from '../../../schemas/time.ts';
@@ -17,7 +17,7 @@ const MAX_CHANGES = 4_096;
 
 /** Call `end` when the function has returned. */
 export function namedTimers(
-  kind: ActorDefinition,
+  kind: DurableKind,
   nowMs: number,
   scope: ScopeEnd,
 ): { readonly timers: Timers; end(): readonly TimerChange[] | undefined } {
@@ -54,7 +54,7 @@ export function namedTimers(
 }
 
 /** Throws unless a timer or a schedule can make this call. Errors: `BAD_REQUEST`. */
-export function checkOwnCall(definition: ActorDefinition, event: { readonly type: string }): void {
+export function checkOwnCall(definition: DurableKind, event: { readonly type: string }): void {
   checkOwnMethod(definition, event.type);
   definition.decodeEvent(taggedJson(event));
 }
