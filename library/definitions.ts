@@ -55,7 +55,6 @@ const SHARED = {
     'subscribes',
     'lifecycle',
     'keyRetention',
-    'shortKeys',
     'crd',
     'packing',
     'firstVersion',

@@ -4,7 +4,6 @@
 import type { LogQuery, LogRange } from '../../messaging/actor-log.ts';
 import type { InspectedWait } from '../../messaging/inspection.ts';
 import type { Span } from '../../messaging/telemetry/tracer.ts';
-import { hasLongKeys } from '../../schemas/custom/releases.ts';
 import { orElse, TroupeError } from '../../schemas/errors.ts';
 import {
   type ActorHandle,
@@ -95,17 +94,11 @@ import { atStepTime } from './xstate/step-time.ts';
 
 export function durableMachine(definition: DurableDefinition, host: MachineHost): MachineBehavior {
   const { kind, limits, upgrades, packing, stepper, layout, handlers } = definition;
-  let hasShortKeys = false;
   const rules = {
     ...DURABLE_RULES,
     stepper: handlers ? stepsOfCalls(stepper, handlers) : stepper,
     layout,
     maxRecordBytes: () => host.world.bus.maxPayloadBytes,
-    hasLongKeys() {
-      // A running replica never returns to long keys.
-      hasShortKeys ||= !hasLongKeys(releasesIn(host.view, definition), definition);
-      return !hasShortKeys;
-    },
   };
   // A record stores the facts of only its last step.
   const mayStartNextCall = ({ record, object, fact }: Decision) =>

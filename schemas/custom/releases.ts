@@ -59,7 +59,7 @@ export interface CheckedRelease {
   // COMPAT(0.7.0): that release does not write this field, and drops it.
   /** For each release from `defineHandlers` that has left `releases`, a digest of the names of its methods. */
   readonly formerMethods?: readonly string[];
-  /** See {@link hasLongKeys}. */
+  // COMPAT(0.11.0): without this, it gives new work the long idempotency keys of 0.5.0.
   readonly shortKeys?: true;
   // COMPAT(0.11.0): that release does not write this field, and drops it.
   readonly fields?: PublishedFields;
@@ -118,14 +118,6 @@ export function releaseAnnotation(checked: CheckedRelease): string {
     activeAt: 0,
   };
   return JSON.stringify({ ...checked, releases: [mark, ...(checked.releases ?? [])] });
-}
-
-/**
- * COMPAT(0.5.0): that release computes another idempotency key for work that has a short one, and would repeat it. So a
- * kind that it has registered keeps its long keys, until a release with the option `shortKeys` starts.
- */
-export function hasLongKeys({ checked }: Releases, own: { readonly shortKeys?: boolean }): boolean {
-  return !own.shortKeys && checked?.derived !== undefined && !checked.shortKeys;
 }
 
 /** The releases by their last start, the latest first. */

@@ -179,8 +179,8 @@ function asTimedCall(turn: DurableTurn): DurableTurn | undefined {
   return before && { ...turn, before, message: { ...message, origin: { type: 'timer', deadline: RECALL } } };
 }
 
-function upgradeOf({ before, definition, host, nowMs, rules }: DurableTurn, past?: ActorRecord[]): Step {
-  return upgradeStep(before!, definition, nowMs, releasesIn(host.view, definition), past, rules);
+function upgradeOf({ before, definition, host, nowMs }: DurableTurn, past?: ActorRecord[]): Step {
+  return upgradeStep(before!, definition, nowMs, releasesIn(host.view, definition), past);
 }
 
 function decideByOrigin(turn: DurableTurn): Decision {

@@ -22,7 +22,7 @@ import type { StuckTracker } from '../failures/stuck.ts';
 import type { Callers } from '../handlers/callers.ts';
 import type { LogWriter } from '../log/log-writer.ts';
 import type { Layout } from '../xstate/layout.ts';
-import type { KeyRule, KindLimits, Step, Steps } from '../xstate/step.ts';
+import type { KindLimits, Step, Steps } from '../xstate/step.ts';
 
 /** An admitted write of the object. */
 export interface ObjectWrite {
@@ -49,7 +49,7 @@ export interface Turn {
 }
 
 /** How a kind's machine is stepped and stored. It is built with the behavior. */
-export interface StepRules extends KeyRule, KindLimits {
+export interface StepRules extends KindLimits {
   readonly stepper: Steps;
   readonly layout: Layout;
   /** Further fields of the record after a step. */

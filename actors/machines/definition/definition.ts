@@ -125,8 +125,6 @@ export interface DurableDefinition extends CommonDefinition {
   /** @internal The `requestIds` of a user's kind. */
   readonly keyRetention?: KeyRetention;
   /** @internal */
-  readonly shortKeys?: boolean;
-  /** @internal */
   readonly layout: Layout;
   /** Runs the machine of a user's kind, which may use all of xstate. */
   readonly stepper: MachineSteps;

@@ -93,7 +93,7 @@ export function policyOf(logic: object | undefined): KnownPolicy | undefined {
 export interface Invocation {
   /**
    * The same for all attempts and after a crash, and different for every other invocation. It has at most 40
-   * characters: hexadecimal digits, `-` and `.`. A kind that Troupe 0.5.0 has run needs `shortKeys` for that.
+   * characters: hexadecimal digits, `-` and `.`.
    */
   readonly key: string;
   /** Starts at 1. A restart after a crash continues the same attempt. */

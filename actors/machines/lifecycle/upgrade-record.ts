@@ -17,7 +17,7 @@ import { renamingsOf } from '../upgrades/renamings.ts';
 import { leaves } from '../upgrades/state-graph.ts';
 import { type Upgrade, upgradeMachine } from '../upgrades/upgrade-machine.ts';
 import { activeMachines, timerKey } from '../xstate/declarations.ts';
-import type { KeyRule, Step } from '../xstate/step.ts';
+import type { Step } from '../xstate/step.ts';
 import type { MachineStepper } from '../xstate/stepper.ts';
 import { withKernelTimers } from './kernel-timers.ts';
 import { isOutdated, releaseOf } from './release.ts';
@@ -26,8 +26,7 @@ import { isOutdated, releaseOf } from './release.ts';
 export const RESUME_EFFECTS = 'troupe.resume';
 
 /**
- * `past` has the retained versions of a record that has no `release`, oldest first. A step that is committed needs
- * `keys`. Throws `UpgradeNeeded`.
+ * `past` has the retained versions of a record that has no `release`, oldest first. Throws `UpgradeNeeded`.
  */
 export function upgradeStep(
   stored: ActorRecord,
@@ -35,7 +34,6 @@ export function upgradeStep(
   nowMs: number,
   releases: Releases = { started: [] },
   past: readonly ActorRecord[] = [],
-  keys?: KeyRule,
 ): Step {
   const record = stored.actor.release ? stored : withRelease(stored, definition, past);
   const { object, actor } = record;
@@ -51,7 +49,6 @@ export function upgradeStep(
     fields: definition.fields(),
     newNested: newNestedFields(record, definition, releases),
     nowMs,
-    hasLongKeys: keys?.hasLongKeys,
   });
   if (actor.release?.digest !== definition.release())
     checkEffects(record, outlines[0], step, definition.stepper.charts);

@@ -11,7 +11,7 @@ import { type ActiveMachine, activeMachines } from '../xstate/declarations.ts';
 import { isMachine, isStopped, type XActor } from '../xstate/internals.ts';
 import { ATTEMPT } from '../xstate/invoke-identity.ts';
 import { isActive, type Member } from '../xstate/snapshots.ts';
-import type { KeyRule, Step } from '../xstate/step.ts';
+import type { Step } from '../xstate/step.ts';
 import type { MachineStepper } from '../xstate/stepper.ts';
 import type { System } from '../xstate/system.ts';
 import { adjustTimers, pendingTimers } from './adjust-timers.ts';
@@ -24,7 +24,7 @@ import { type ContinuedMachine, unclear } from './match.ts';
 import { isSameWork } from './match-invokes.ts';
 import { complete, type Ending, settle } from './settle.ts';
 
-export interface Upgrade extends FormerRelease, KeyRule {
+export interface Upgrade extends FormerRelease {
   readonly deadlines: Readonly<Record<string, number>>;
   /** The root machine's input. */
   readonly input: unknown;
@@ -41,7 +41,7 @@ export function upgradeMachine(stepper: MachineStepper, stored: State, upgrade: 
   const { state, machines, replaced, disarm } = continueChildren(stepper.charts, stored, upgrade);
   const { deadlines, nowMs } = upgrade;
   const active = activeMachines(stepper.charts, state);
-  const step = stepper.amend(withoutLostStates(stepper, state, active), nowMs, upgrade, (system) => {
+  const step = stepper.amend(withoutLostStates(stepper, state, active), nowMs, (system) => {
     const { members, root } = system;
     for (const { ref } of active) addFields(members.get(ref)!, upgrade);
     for (const one of replaced) renewInput(system, one);

@@ -23,11 +23,11 @@ import { outboxOf } from '../record/stored-machine.ts';
 import { CAUSE_LENGTH } from '../record/stored-outbox.ts';
 import type { Charts } from './charts.ts';
 import { isMachine } from './internals.ts';
-import { ASKING_LOGIC, isRetryMachine, withoutRetry } from './invoke-identity.ts';
+import { isRetryMachine, withoutRetry } from './invoke-identity.ts';
 import { REPORT, type ReportEvent } from './protocol.ts';
-import type { KeyRule, StepOrigin } from './step.ts';
+import type { StepOrigin } from './step.ts';
 
-/** Counted refs are below this, or between it and its double. Derived refs are above, or are fractions. */
+/** Counted refs are below this, or between it and its double. Derived refs are above. A stored one can be a fraction. */
 export const REF_BASE = 2 ** 44;
 /** A round remembers this many request IDs and timers. */
 const ROUND_SIZE = 32;
@@ -92,7 +92,7 @@ export function uidFrom(message: ActorMessage, cluster: string, key: string): st
 /** The idempotency key of a stored child. Only its record decides it, so it is the same in every replica. */
 export function idempotencyKeyOf(uid: string, { ref, cause }: ChildName): string {
   if (cause?.startsWith(KEPT_KEY)) return cause.slice(KEPT_KEY.length);
-  // COMPAT(0.5.0): the work of that and earlier releases has no cause.
+  // COMPAT(0.11.0): running work has no cause if 0.5.0 or earlier started it, or if its kind had long keys.
   return cause === undefined ? `${uid}.${ref}` : uuidOf(`${uid} ${cause}`);
 }
 
@@ -120,18 +120,15 @@ export class StepNames {
   /** The name for the first child, if the step repeats a failed call. */
   private former: ChildName | undefined;
   private readonly counts = new Map<string, number>();
-  private readonly keys: KeyRule | undefined;
 
   /** `event` is undefined for the initial step. An upgrade has no message. */
   constructor(
     charts: Charts,
-    given: StepOrigin | Pick<StepOrigin, 'rules'> | undefined,
+    origin: StepOrigin | undefined,
     machine: StoredMachine | undefined,
     event?: ReportEvent,
     nowMs?: number,
   ) {
-    const origin = given && 'message' in given ? given : undefined;
-    this.keys = given?.rules;
     const { type, id, run }: Cause = origin
       ? (causeOfResult(charts, event, machine) ?? origin.cause ?? causeOf(origin.message, origin.before))
       : { type: 'once', id: `upgrade ${machine?.sequence ?? 0}` };
@@ -151,14 +148,8 @@ export class StepNames {
     this.former = undefined;
     if (former) return { ref: former.ref, cause: former.cause };
     const digest = sha256(this.next(src));
-    const work = withoutRetry(logic);
     const ref = 2 * REF_BASE + Number.parseInt(digest.slice(0, 13), 16);
-    if (isMachine(work)) return { ref };
-    if (ASKING_LOGIC.has(work) || !this.keys?.hasLongKeys?.()) return { ref, cause: digestOfCause(digest) };
-    // COMPAT(0.5.0): its key ends in the ref, which is one of the 2^62 doubles below 2.
-    const bytes = Buffer.from(digest, 'hex');
-    bytes[0]! &= 0x3f;
-    return { ref: bytes.readDoubleBE() };
+    return isMachine(withoutRetry(logic)) ? { ref } : { ref, cause: digestOfCause(digest) };
   }
 
   /** The cause of the next message of this type to this actor. */

@@ -68,17 +68,12 @@ export interface StepOrigin {
   readonly before: ActorRecord | undefined;
   /** Default: that of the message. */
   readonly cause?: Cause;
-  readonly rules?: KeyRule & KindLimits;
+  readonly rules?: KindLimits;
 }
 
 export interface KindLimits {
   /** No larger record can be stored. */
   maxRecordBytes?(): number;
-}
-
-export interface KeyRule {
-  /** COMPAT(0.5.0): true if new work must get the idempotency keys that this release computes. */
-  hasLongKeys?(): boolean;
 }
 
 /** The steps of one kind's machine. `nowMs` becomes the `at` of the event. */

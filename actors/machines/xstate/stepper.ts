@@ -21,14 +21,7 @@ import {
 } from './protocol.ts';
 import { withSlots } from './slots.ts';
 import { isActive, type Member, SnapshotWriter } from './snapshots.ts';
-import {
-  type Effect,
-  entryActions,
-  type KeyRule,
-  type Step,
-  type StepOrigin,
-  type TimerParams,
-} from './step.ts';
+import { type Effect, entryActions, type Step, type StepOrigin, type TimerParams } from './step.ts';
 import { atStepTime } from './step-time.ts';
 import { System, type SystemOptions } from './system.ts';
 
@@ -109,9 +102,9 @@ export class MachineStepper implements MachineSteps {
   }
 
   /** A step in which `change` modifies the actors directly, in place of an event. */
-  amend(state: State, nowMs: number, rules: KeyRule, change: (system: System) => void): Step {
+  amend(state: State, nowMs: number, change: (system: System) => void): Step {
     const system = this.restore(state, nowMs);
-    system.createNames = () => new StepNames(this.charts, { rules }, state.machine);
+    system.createNames = () => new StepNames(this.charts, undefined, state.machine);
     atStepTime(nowMs, () => change(system));
     return this.finish(system, state.machine, false);
   }

@@ -121,5 +121,4 @@ export const KIND_OPTIONS = fields<Options>({
     (isPlainObject(value) ? CONCURRENCY : limit)(value, ...at),
   ),
   crashLimit: limit,
-  shortKeys: ofType('boolean'),
 });

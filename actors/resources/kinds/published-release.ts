@@ -4,7 +4,6 @@ import { sha256 } from '../../../messaging/system/digest.ts';
 import { latestOutline, startedReleases } from '../../../migrations/records/published-releases.ts';
 import {
   type CheckedRelease,
-  hasLongKeys,
   latestFirst,
   type PublishedFields,
   type Releases,
@@ -68,14 +67,13 @@ export function publishedRelease(
   const outline = charts.all.map((chart) => outlineOf(charts, chart));
   const schedules = scheduleEvents(definition);
   const derived = derivedAlike(definition, last?.version === version ? last : undefined);
-  const shortKeys = hasLongKeys({ checked: last, started }, definition) ? undefined : true;
   const fields = publishedFields(definition, last);
   if (latest?.id === id)
     return {
       ...last!,
       fields,
       derived,
-      shortKeys,
+      shortKeys: true,
       releases: withinLimit(former.map((one) => (one === latest ? { ...one, outline, schedules } : one))),
     };
   const replaced = { activeAt: nowMs, outline: latestOutline({ checked: last, started }) };
@@ -94,7 +92,7 @@ export function publishedRelease(
       type === 'history' ? [] : path.join('.'),
     ),
     derived,
-    shortKeys,
+    shortKeys: true,
     fields,
     invokes: invokesOf(definition.stepper.charts.root),
     releases: withinLimit(all.filter((one) => kept.includes(one))),

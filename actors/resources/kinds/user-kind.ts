@@ -98,7 +98,6 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
     ...publicPartsOf(options, refuse),
     presence: presenceOf(options, refuse),
     handlers,
-    shortKeys: options.shortKeys,
     log: options.log,
     eventCodec: events,
     subscribes: checkedSubscriptions(options.subscribes, refuse),

@@ -222,12 +222,6 @@ export interface UserKindOptions<
    */
   readonly deadLetterRetention?: number | string;
   /**
-   * Idempotency keys have at most 40 characters. But a kind that Troupe 0.5.0 has run keeps that release's longer keys,
-   * so that going back to it repeats no work under another key. Set this to true once you will not go back, and the
-   * kind gets short keys too. Default: false.
-   */
-  readonly shortKeys?: boolean;
-  /**
    * Each entry turns the messages of a JetStream stream into events. Each message is applied once, and in order for its
    * actor. Default: none.
    */

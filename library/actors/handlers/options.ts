@@ -59,7 +59,6 @@ const SHARED = [
   'upgrades',
   'subscribes',
   'publicProgress',
-  'shortKeys',
 ] as const;
 type Shared = (typeof SHARED)[number];
 

@@ -43,7 +43,6 @@ export const EXCUSES: Record<string, string[]> = {
     'app.advance',
     ...ofKinds('deadLetterRetention'),
   ],
-  'It selects the behaviour of an earlier release of Troupe.': ofKinds('shortKeys'),
   'Only an ambiguous edit needs it, as in specs/support/generated-deploys.': of(
     'troupe/actors',
     'renameInvokes renameTimers',

@@ -185,14 +185,6 @@ describe('each piece of work has its own key', () => {
     });
     expect((await keysAfter(first)).size).toBe(10);
   });
-
-  test('the ref in a long key keeps 62 bits of its digest', () => {
-    const names = new StepNames(undefined as never, { rules: { hasLongKeys: () => true } }, undefined);
-    const work = fromPromise(async () => {});
-    const refs = Float64Array.from({ length: 64 }, () => Number(String(names.child('work', work).ref)));
-    const bits = new BigUint64Array(refs.buffer);
-    expect(bits.reduce((varying, one) => varying | (one ^ bits[0]!), 0n)).toBe(2n ** 62n - 1n);
-  });
 });
 
 test('an invocation that an upgrade starts does not get the key of one that a lost upgrade started', async () => {

@@ -1,7 +1,6 @@
 // Every option of `defineKind` works in `defineHandlers`, or has a reason why it cannot.
 
 import { defineHandlers, defineLog, serve } from 'troupe/actors';
-import { asDurable } from '../../../actors/machines/index.ts';
 import { KIND_OPTIONS } from '../../../actors/resources/index.ts';
 import { HANDLERS_OPTIONS } from '../../../library/actors/handlers/options.ts';
 import { encode } from '../../../messaging/envelope.ts';
@@ -155,8 +154,6 @@ const CHECKS: Record<string, () => Promise<unknown>> = {
     await app.advance('1s');
     expect([starts, await Tab.of(app, 'd').add()]).toEqual([2, 1]);
   }),
-  // It differs from the default only in a store that 0.5.0 has run.
-  shortKeys: async () => expect(asDurable(define({ shortKeys: true })).shortKeys).toBe(true),
   async limits() {
     const Tab = define({ limits: { mailbox: 1 } });
     const { world, run } = await startKinds(Tab);
