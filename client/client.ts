@@ -100,19 +100,13 @@ export class Client implements AsyncDisposable {
     this.clock = clock;
     const { signal } = this.#shutdown;
     const { onWarning = () => {}, session = new Session() } = options;
-    const onRetry = options.onRetry ?? options.onRepeat ?? (() => {});
+    const onRetry = options.onRetry ?? (() => {});
     const subjects = subjectsOf(cluster);
     const routes = new DirectRoutes(options.bus, options.clock, subjects);
     this.#requester = { ...options, routes, session, subjects, requestTimeoutMs, onRetry, onWarning, signal };
     this.kinds = new Discovery(this.#requester);
     this.#streams = new PodStreams(this.#requester);
     this.raw = new RawClient(this.#requester);
-  }
-
-  // COMPAT(0.1.0): the former name of `raw`.
-  /** @deprecated Use {@link Client.raw}. */
-  get door(): RawClient {
-    return this.raw;
   }
 
   /** Creates an object and returns it as stored. Errors: `ALREADY_EXISTS`, `INVALID`. */

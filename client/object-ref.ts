@@ -69,9 +69,6 @@ export class ObjectRef<T extends KubeObject<unknown, unknown>> {
    * lost hosts and server restarts. Errors: `TIMEOUT`, with the expected condition, the last observed state, its cause
    * and recent Events; also when `signal` aborts, with its reason as the `cause`.
    */
-  until(predicate: (object: T) => boolean | undefined, options?: UntilOptions): Promise<T>;
-  // COMPAT(0.7.0): `Parameters<>` reads the last signature, and programs use that predicate's result as a boolean.
-  until(predicate: (object: T) => boolean, options?: UntilOptions): Promise<T>;
   async until(predicate: (object: T) => boolean | undefined, options: UntilOptions = {}): Promise<T> {
     checkArgument(UNTIL_OPTIONS, options, 'until: options');
     const expected = options.expected ?? sourceOf(predicate);

@@ -43,7 +43,6 @@ export const CLIENT_OPTIONS = fields<ClientOptions>({
   pendingWriteMs: atLeast(0),
   onWarning: ofType('function'),
   onRetry: ofType('function'),
-  onRepeat: hidden,
   onBehalfOf: hidden,
   sender: hidden,
   session: hidden,

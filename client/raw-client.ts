@@ -26,9 +26,6 @@ export interface TypedPatch {
   readonly options?: object;
   /** @internal */
   readonly acceptsBatch?: boolean;
-  // COMPAT(0.2.0): accepted and ignored.
-  /** @deprecated A patch is applied in the actor's turn, so it needs only one attempt. */
-  readonly attempts?: number;
 }
 
 export class RawClient {

@@ -49,9 +49,6 @@ export interface ClientOptions {
   readonly onWarning?: (warning: string) => void;
   /** Called for each failed attempt that will be retried. Default: none. */
   readonly onRetry?: (reason: TroupeError) => void;
-  // COMPAT(0.2.0): the former name of `onRetry`.
-  /** @deprecated Use `onRetry`. */
-  readonly onRepeat?: (reason: TroupeError) => void;
 }
 
 /** How unknown fields are handled: rejected, accepted with a warning or accepted silently. */

@@ -37,9 +37,7 @@ export { NoAnswerError } from './machines/testing/no-answer.ts';
 export { startLab } from './machines/testing/start-lab.ts';
 export type {
   InjectedFault,
-  Lab,
   LabCheckOptions,
-  LabFault,
   LabForward,
   LabForwardOptions,
   LabOptions,

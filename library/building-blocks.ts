@@ -71,7 +71,6 @@ const NODE = {
   labels: mapOf(ofType('string')),
   taints: array,
   recordEvent: callback,
-  note: hidden,
 };
 
 const driver = must('a driver', (value) => typeof value === 'object' || typeof value === 'function');
@@ -111,10 +110,6 @@ export const AGENT_OPTIONS = fields<agent.AgentOptions>({
   machineUse: callback,
   names: driver,
   resolver: anyObject,
-  routes: hidden,
-  packets: hidden,
-  addressesHeld: hidden,
-  arrivals: hidden,
 });
 
 export const SIMULATED_NODE_OPTIONS = fields<node.SimulatedNodeOptions>({

@@ -39,8 +39,6 @@ export interface SimulatedNodeOptions {
   readonly fault?: (call: RuntimeCall, subject: string) => SimulatedFault | undefined;
   /** Receives the Kubernetes Events about pods. By default, they are dropped. */
   readonly recordEvent?: RecordEvent;
-  /** @deprecated Use `recordEvent`. */
-  readonly note?: RecordEvent;
   /**
    * To simulate a restart, pass the computer of the node's previous agent. The new agent adopts its containers.
    * Default: a new computer.
@@ -60,7 +58,7 @@ const agents = new WeakMap<SimulatedRuntime, Agent>();
 
 /** Starts a simulated node. It is ready when {@link Agent.ready} resolves. */
 export async function startSimulatedNode(options: SimulatedNodeOptions): Promise<SimulatedNode> {
-  const { world, cluster, node, shards, recordEvent, note, labels } = options;
+  const { world, cluster, node, shards, recordEvent, labels } = options;
   const taints = options.taints as Taint[] | undefined;
   const machine = options.machine ?? createSimulatedComputer(options);
   const drivers = simulatedDrivers({ ...options, machine });
@@ -71,7 +69,6 @@ export async function startSimulatedNode(options: SimulatedNodeOptions): Promise
     node,
     shards,
     recordEvent,
-    note,
     labels,
     taints,
   });
@@ -79,10 +76,7 @@ export async function startSimulatedNode(options: SimulatedNodeOptions): Promise
   return { agent, machine };
 }
 
-type DriverOptions = Omit<
-  SimulatedNodeOptions,
-  'cluster' | 'shards' | 'recordEvent' | 'note' | 'labels' | 'taints'
->;
+type DriverOptions = Omit<SimulatedNodeOptions, 'cluster' | 'shards' | 'recordEvent' | 'labels' | 'taints'>;
 
 /** The options of {@link startAgent} that describe a computer, all simulated. Replace those that you implement. */
 export function simulatedDrivers(

@@ -9,12 +9,9 @@ const EXPORT = /^export (?:type )?\{([^}]*)\} from .*\n/gm;
 /** The NATS client is bundled, so a connection has the type of the application's own copy, or `any` without one. */
 const NATS_IMPORT = /^import .* from '@nats-io\//gm;
 
-// COMPAT(0.10.0): its `troupe/internal-types/*` had these paths, which no entry point reaches now.
-const FORMER_PATHS = ['actors/volume/snapshot-content/events', 'actors/volume/snapshot-content/machine'];
-
 export function copyDeclarations(root) {
   const outdir = join(root, 'dist/lib/types');
-  const entries = [...Object.values(LIBRARY_ENTRIES), 'browser/index', ...FORMER_PATHS];
+  const entries = [...Object.values(LIBRARY_ENTRIES), 'browser/index'];
   // A file that adds to another module's types has an effect although nothing names it.
   const augmenting = [...reachedDeclarations(root, entries)].flatMap(([path, text]) =>
     text.includes('declare module') ? path : [],

@@ -41,8 +41,6 @@ const STREAM = ['create', 'get'];
 
 /** The subresources other than `status` and `scale`, by resource. */
 const SUBRESOURCES: Readonly<Record<string, Readonly<Record<string, Subresource>>>> = {
-  // COMPAT(0.2.0): this route was served, although the kind has no status.
-  volumesnapshotclasses: { status: { kind: 'VolumeSnapshotClass', verbs: ['get'] } },
   certificatesigningrequests: {
     approval: { kind: 'CertificateSigningRequest', verbs: ['get', 'patch', 'update'] },
   },

@@ -231,12 +231,12 @@ export class AppEvents {
       .filter(({ type }) => this.#isKnown(run, definition, type) && knowledge.maySend(app, kind, type));
     if (actor || definition.handlers || !definition.isPlain || !knowledge.mayStart(app, kind))
       return { candidates };
-    // COMPAT(0.5.0): a test of some kinds passes beside a kind that it sends nothing to.
+    // A kind that the test sends nothing to needs no sample.
     const mustStart = events.types.size > 0 || knowledge.sources.hasPlainMachines;
     if (clients.inputFields(definition, id, mustStart).length > 0)
       return { candidates: knowledge.needsSample.has(kind) ? [] : candidates };
     if (!events.startsByItself) return { candidates };
-    // COMPAT(0.5.0): invariants and lists of events can rely on each actor having had its first event.
+    // Invariants and lists of events can rely on each actor having had its first event.
     const mayRely = app.events?.[kind]?.length || hasInvariant(app);
     if (mayRely && events.waitsFor(candidates)) return { candidates };
     return {

@@ -212,7 +212,7 @@ export class Work {
       (!notes.waitsOutside || error instanceof Refusal || isMistake(error) || isUnstorable(error))
     )
       return;
-    // COMPAT(0.5.0): a handler can refuse with a `throw` of its own, after it has looked something up.
+    // A handler can refuse with a `throw` of its own, after it has looked something up.
     if (/\bthrow new\b/.test(String(notes.handler?.code)) && !('syscall' in Object(error))) return;
     if (isMistake(error) && this.#run.bare.explains(error, kind, name, input)) return;
     this.#run.knowledge.noteThrown(`${kind}.${name}`, sort, error);

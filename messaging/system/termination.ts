@@ -83,7 +83,7 @@ function hasProgramListener(signal: NodeJS.Signals): boolean {
 
 /** Versions 3 and 4 publish these counts, so that their copies recognize each other. */
 function signalExitListeners(): number {
-  // COMPAT(0.6.0): a hook can take over the shutdown, and use the app. It then counts as the program's listener.
+  // Without `drain`, a hook can take over the shutdown and use the app, so it counts as the program's listener.
   if (![...signalled].some(({ drains }) => drains)) return 0;
   const emitters = [Reflect.get(process, '__signal_exit_emitter__'), Reflect.get(globalThis, SIGNAL_EXIT)];
   return emitters.reduce((sum, emitter) => sum + (emitter?.count ?? 0), 0);

@@ -249,7 +249,6 @@ test(
     );
 
     expect([await ofSecond(), await ofThird()]).toEqual([ALL, []]);
-    // COMPAT(0.5.0): the command that it printed.
     await succeeds(`credential revoke host/m3-host node/m3 ${on(m1)}`);
     expect(await succeeds(`credential list ${on(m1)}`)).not.toMatch(/m3\S* +good/);
     const refusal = await printed(`up --detach ${WAIT.join(' ')} ${on(m3)}`);

@@ -1,7 +1,7 @@
 // Known failures of etcd and its clients in a lab, each beside the setup that avoids it.
 import { readFileSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
-import { type Lab, startLab } from 'troupe/lab';
+import { type StartedLab, startLab } from 'troupe/lab';
 import { parse } from 'yaml';
 import { etcdClient } from '../support/chaos/etcd.ts';
 import { imageOf } from '../support/chaos/images.ts';
@@ -13,7 +13,7 @@ jest.setTimeout(600_000);
 const MANIFESTS = `${__dirname}/../support/chaos`;
 const ETCD = condaProgram('etcd');
 const images = [imageOf('etcd:local', [ETCD, `${ETCD}ctl`])];
-let lab: Lab;
+let lab: StartedLab;
 
 beforeAll(async () => {
   // The tests have assertions of their own.

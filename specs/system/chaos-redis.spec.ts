@@ -1,6 +1,6 @@
 // Known failures of Redis and its client in a lab, each beside the setup that avoids it.
 import { Redis } from 'ioredis';
-import { type Lab, startLab } from 'troupe/lab';
+import { type StartedLab, startLab } from 'troupe/lab';
 import { imageOf } from '../support/chaos/images.ts';
 import { until } from '../support/real-cluster.ts';
 
@@ -8,7 +8,7 @@ jest.setTimeout(600_000);
 
 const images = [imageOf('redis:local', ['redis-server'])];
 const clients: Redis[] = [];
-let lab: Lab;
+let lab: StartedLab;
 
 beforeAll(async () => {
   const manifests = `${__dirname}/../support/chaos/redis.yaml`;

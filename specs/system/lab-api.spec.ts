@@ -6,7 +6,13 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import { ObjectIndex } from '../../lab/engine/objects.ts';
-import { type LabFault, NoAnswerError, type StartedLab, startLab, WritesError } from '../../lab/index.ts';
+import {
+  type InjectedFault,
+  NoAnswerError,
+  type StartedLab,
+  startLab,
+  WritesError,
+} from '../../lab/index.ts';
 import { readLab } from '../../lab/machines/lab.ts';
 import { Forwarder } from '../../lab/machines/testing/forwarder.ts';
 import { buildBusybox } from '../../lab/registry/images.ts';
@@ -29,7 +35,7 @@ const FAILING_STEPS = ['step:fails'];
 const work = mkdtempSync(join(tmpdir(), 'troupe-lab-api-'));
 const pod = (name: string) => ({ kind: 'Pod', name });
 /** A test that fails must not leave its faults to the next. */
-const injected: LabFault[] = [];
+const injected: InjectedFault[] = [];
 const others: StartedLab[] = [];
 let lab: StartedLab;
 

@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ownEntry, ownRemoval, readMembership } from '../../daemon/members/list.ts';
-import type { Lab } from '../../lab/index.ts';
+import type { StartedLab } from '../../lab/index.ts';
 import { keepLogs } from '../../lab/machines/logs.ts';
 import type { LabPlan } from '../../lab/machines/plan.ts';
 import { setUpLab } from '../../lab/machines/testing/setup.ts';
@@ -59,7 +59,7 @@ class Run {
   #cuts = 0;
   #recoveries = 0;
   #members!: Members;
-  #lab!: Lab;
+  #lab!: StartedLab;
   #workload!: Workload;
 
   constructor(seed: string) {

@@ -16,7 +16,6 @@ import type { PodRoutes } from '../ports/routes.ts';
 import type { Runtime } from '../ports/runtime.ts';
 import type { Storage } from '../ports/storage.ts';
 import type { Volumes } from '../ports/volumes.ts';
-import type { DeprecatedAgentLimits, DeprecatedAgentOptions } from './deprecated-options.ts';
 import type { Threshold } from './eviction/thresholds.ts';
 import type { ImageThresholds } from './images/thresholds.ts';
 import type { AgentLimits } from './limits.ts';
@@ -28,7 +27,7 @@ import type { ReservedResources } from './resources/reserved.ts';
 import type { ComputerUse } from './resources/usage.ts';
 import type { RecordEvent } from './scope.ts';
 
-export interface AgentOptions extends DeprecatedAgentOptions {
+export interface AgentOptions {
   readonly world: World;
   readonly cluster: string;
   /** The agent registers its Node under this name. */
@@ -72,7 +71,7 @@ export interface AgentOptions extends DeprecatedAgentOptions {
   readonly info?: Partial<NodeInfo>;
   /** Distinguishes the computer from another with the same node name. Default: none. */
   readonly identity?: ComputerIdentity;
-  readonly limits?: Partial<AgentLimits> & DeprecatedAgentLimits;
+  readonly limits?: Partial<AgentLimits>;
   /** The pod CIDR must avoid these CIDRs, because the computer already routes them. Default: none. */
   readonly avoidCidrs?: readonly string[];
   /** Prepares the pod network. The agent awaits it at each start, before it accepts pods. Default: none. */

@@ -48,7 +48,6 @@ import { Attachments } from './storage/attachments.ts';
 import { type FindHungShares, monitorShares } from './storage/share-monitor.ts';
 import { type AgentSubsystems, startSubsystems } from './subsystems.ts';
 import { AgentTelemetry } from './telemetry.ts';
-import { upgradeOptions } from './upgrade-options.ts';
 
 export type { Agent } from './agent-handle.ts';
 export type { AgentOptions, AgentPod } from './agent-options.ts';
@@ -65,7 +64,7 @@ export type { AgentOptions, AgentPod } from './agent-options.ts';
  * ```
  */
 export async function startAgent(options: AgentOptions): Promise<Agent> {
-  return startManagedAgent(upgradeOptions(options));
+  return startManagedAgent(options);
 }
 
 interface ManagedAgentOptions extends AgentOptions, RealNetworkDrivers {

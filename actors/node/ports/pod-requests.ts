@@ -11,8 +11,6 @@ interface PodRequestBase {
   readonly timeoutMs: number;
   /** The maximum size of the response body. */
   readonly maxBytes: number;
-  /** @deprecated Use `maxBytes`. */
-  readonly mostBytes?: number;
 }
 
 export interface PodRequest extends PodRequestBase {

@@ -38,7 +38,8 @@ export interface LabOptions extends VerdictOptions {
   readonly onProgress?: (text: string) => void;
 }
 
-export interface Lab extends AsyncDisposable {
+/** What `startLab` resolves with. */
+export interface StartedLab extends AsyncDisposable {
   /** The name for `troupe lab --name` and `troupe --cluster`. */
   readonly name: string;
   readonly directory: string;
@@ -52,27 +53,19 @@ export interface Lab extends AsyncDisposable {
    * Injects a fault of a scenario, and resolves when it is in force. Errors: `INVALID`, `NOT_FOUND` if it hits nothing,
    * `SETUP`.
    */
-  inject(fault: StepSpec & { readonly type: FaultType }): Promise<LabFault>;
+  inject(fault: StepSpec & { readonly type: FaultType }): Promise<InjectedFault>;
   /**
    * Runs any step of a scenario to its end, and rejects if it fails. Each fault in it needs its `duration`. A `rollout`
    * ends when the API accepts it, and `settle` waits for its pods.
    */
   run(step: StepSpec): Promise<void>;
-  /** Starts writing the numbers 1, 2, 3 and so on. Errors: `BAD_REQUEST`. */
-  writes(options: WritesOptions): Writes;
+  /** Starts writing the numbers 1, 2, 3 and so on. Without `read`, it is only load. Errors: `BAD_REQUEST`. */
+  writes(options: LoadOptions): Writes;
   /**
    * Judges the test, and removes the lab with all its data. Idempotent. Errors: a `TestError` unless the verdict is a
    * pass, even if the test has caught the failure.
    */
   stop(): Promise<void>;
-}
-
-// COMPAT(0.10.0): programs implement `Lab` and `LabFault` in mocks, so later members are in wider interfaces.
-/** What `startLab` resolves with. */
-export interface StartedLab extends Lab {
-  inject(fault: StepSpec & { readonly type: FaultType }): Promise<InjectedFault>;
-  /** Starts writing the numbers 1, 2, 3 and so on. Without `read`, it is only load. Errors: `BAD_REQUEST`. */
-  writes(options: LoadOptions): Writes;
   /**
    * Runs `rule` until it answers. A timeout, a network error or a `NoAnswerError` means that the system cannot answer
    * yet. Any other error breaks the rule, and so does the result `false`, a message or a `Response` that is not `ok`.
@@ -104,16 +97,13 @@ export interface LabForward {
   close(): Promise<void>;
 }
 
-export interface LabFault {
+export interface InjectedFault {
   /** What it has hit, such as `n2` or `default/db-0`. */
   readonly targets: readonly string[];
   /** Resolves when the fault has ended, after its `duration` or by `heal`. */
   readonly healed: Promise<void>;
   /** Ends the fault. It does not wait for pods to recover. Idempotent. */
   heal(): Promise<void>;
-}
-
-export interface InjectedFault extends LabFault {
   /**
    * Resolves at the fault's first hit, such as a dropped packet with data or a refused connection. A probe is no hit.
    * Errors: `NOT_FOUND` if the fault ends without one.

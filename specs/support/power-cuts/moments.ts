@@ -4,7 +4,7 @@
 import { existsSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { namesIn } from '../../../daemon/state/state-files.ts';
-import type { Lab } from '../../../lab/index.ts';
+import type { StartedLab } from '../../../lab/index.ts';
 import { registryUrl } from '../../../lab/machines/plan.ts';
 import { openArchives, pushArchive } from '../../../lab/registry/archives.ts';
 import type { Image } from '../../../lab/registry/image.ts';
@@ -20,7 +20,7 @@ const MAX_DELAY_MS = 2_000;
 const DISK_FAULT_MS = 5_000;
 
 export interface Scene {
-  readonly lab: Lab;
+  readonly lab: StartedLab;
   readonly members: Members;
   readonly workload: Workload;
   readonly random: Random;
@@ -142,7 +142,7 @@ async function backup(scene: Scene): Promise<void> {
 }
 
 /** The lab's own credentials depend on the first keys of NATS, so those are rotated once and never retired. */
-const rotatedLabs = new WeakSet<Lab>();
+const rotatedLabs = new WeakSet<StartedLab>();
 
 async function keyRotation(scene: Scene): Promise<void> {
   const { lab, members } = scene;

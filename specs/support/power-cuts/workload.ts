@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import type { Lab, Writes } from '../../../lab/index.ts';
+import type { StartedLab, Writes } from '../../../lab/index.ts';
 import { waitLimit } from '../load.ts';
 import { until } from '../real-cluster.ts';
 
@@ -81,7 +81,7 @@ export async function eventually<T>(what: string, request: () => Promise<T | und
 const writeOptions = () => ({ intervalMs: WRITE_INTERVAL_MS, waitMs: waitLimit(RECOVERY_MS).withinMs });
 
 /** Creates a ConfigMap for each number. */
-export function writeObjects(lab: Lab, cut: string): Writes {
+export function writeObjects(lab: StartedLab, cut: string): Writes {
   const metadata = (n: number) => ({ name: `${cut}-${n}`, labels: { cut } });
   const list = () => lab.client.list('configmaps', { namespace: 'default', labelSelector: `cut=${cut}` });
   return lab.writes({
@@ -93,7 +93,7 @@ export function writeObjects(lab: Lab, cut: string): Writes {
 }
 
 export class Workload implements AsyncDisposable {
-  readonly #lab: Lab;
+  readonly #lab: StartedLab;
   readonly #folder: string;
   readonly #db: Pool;
   readonly #writes: Writes[] = [];
@@ -103,7 +103,7 @@ export class Workload implements AsyncDisposable {
   #ended = new Map<string, string>();
 
   /** Jobs have `folder` at /outside. */
-  static async start(lab: Lab, folder: string): Promise<Workload> {
+  static async start(lab: StartedLab, folder: string): Promise<Workload> {
     const { host, port } = await lab.forward('pod/db', { port: 5432, from: 'node/n1' });
     const pg: { Pool: new (options: object) => Pool } = createRequire(__filename)('pg');
     const timeouts = { connectionTimeoutMillis: REQUEST_MS, query_timeout: REQUEST_MS };
@@ -114,7 +114,7 @@ export class Workload implements AsyncDisposable {
     return new Workload(lab, folder, db);
   }
 
-  private constructor(lab: Lab, folder: string, db: Pool) {
+  private constructor(lab: StartedLab, folder: string, db: Pool) {
     this.#lab = lab;
     this.#folder = folder;
     this.#db = db;
@@ -190,7 +190,7 @@ export class Workload implements AsyncDisposable {
     if (outcome !== 'Complete') throw new Error(`the Job ${name} failed: ${await this.#describe(name)}`);
   }
 
-  async create(object: Parameters<Lab['client']['create']>[0]): Promise<void> {
+  async create(object: Parameters<StartedLab['client']['create']>[0]): Promise<void> {
     const create = () =>
       this.#lab.client.create(object).catch((error: { code?: string }) => {
         if (error.code !== 'ALREADY_EXISTS') throw error;
