@@ -50,11 +50,6 @@ export async function startOperation(
   try {
     await callApi(requester, { verb: 'create', id, body, options: { fieldValidation: 'Strict' } });
   } catch (error) {
-    // COMPAT(0.5.0): its hosts only say that they have no such kind, without details.
-    if (hasCode(error, 'UNSUPPORTED') && error.details.kind === undefined) {
-      const text = 'a bulk operation needs Troupe 0.6 in every process: finish the upgrade first';
-      throw new TroupeError('UNSUPPORTED', text, { cause: error });
-    }
     if (!hasCode(error, 'ALREADY_EXISTS')) throw error;
     const stored = await getOperation(requester, id);
     const compared = (one: object) => JSON.parse(JSON.stringify({ ...one, ...UNCOMPARED }));

@@ -1,12 +1,6 @@
 // A typed handle on one object of a kind from `defineKind`.
 
-import {
-  checkedLogQuery,
-  type LogEntryOf,
-  type LogQuery,
-  type LogRange,
-  withNext,
-} from '../messaging/actor-log.ts';
+import { checkedLogQuery, type LogEntryOf, type LogQuery, type LogRange } from '../messaging/actor-log.ts';
 import type {
   ActorEdit,
   RepairOptions,
@@ -149,7 +143,7 @@ export class ActorRef<
   async readLog(query?: LogQuery): Promise<LogRange<LogEntryOf<Own>>> {
     const body = { ...checkedLogQuery(query) };
     const { value } = await this.#rawClient.ask('readlog', this.id, { body });
-    return withNext(body, value as LogRange) as never;
+    return value as never;
   }
 
   /**

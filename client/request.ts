@@ -23,7 +23,6 @@ import { withCallerStack } from './caller-error.ts';
 import { type DirectRoutes, isRoutable } from './direct-routes.ts';
 import { type HedgeOptions, hedgedRequest } from './hedged-request.ts';
 import { CLIENT_LIMITS } from './limits.ts';
-import { NEWER_VERBS, refusingOlderHosts } from './older-hosts.ts';
 import { awaitingReload, reloadChecks } from './reloads.ts';
 import { adjustWidth, inSendOrder, isHeldBack, type Turn } from './send-order.ts';
 import { combineSignals } from './signals.ts';
@@ -148,7 +147,6 @@ async function sendRequest(
   if (request.isMinimal) headers[HEADER.prefer] = MINIMAL_REPLY;
   else if (confirms) headers[HEADER.prefer] = CONFIRMS_ERROR;
   const data = encoded ?? (body === undefined ? EMPTY : encode(body));
-  const isNewer = NEWER_VERBS.has(verb);
   const isReloading = reloadChecks.get(bus);
   if (!isMutation(verb, body, options)) {
     const via = isReloading ? awaitingReload(bus, isReloading) : bus;
@@ -156,12 +154,7 @@ async function sendRequest(
       const timed = isRead(verb) ? headers : withTimeoutHeader(headers, timeoutMs);
       return via.request(subject, data, { timeoutMs: waitMs, headers: timed });
     };
-    return sendWithRetries(
-      requester,
-      request,
-      subject,
-      isNewer ? withHostCheck(requester, request, read) : read,
-    );
+    return sendWithRetries(requester, request, subject, read);
   }
   const name = id.name || ((body as Partial<KubeObject> | undefined)?.metadata?.name ?? '');
   // An idempotency key expires by the host's clock, so a write that has one also gets a sequence number.
@@ -173,13 +166,7 @@ async function sendRequest(
     return attempts.send(via, subject, data, withTimeoutHeader(headers, timeoutMs), waitMs);
   };
   try {
-    return await sendWithRetries(
-      requester,
-      request,
-      subject,
-      isNewer ? withHostCheck(requester, request, send) : send,
-      attempts,
-    );
+    return await sendWithRetries(requester, request, subject, send, attempts);
   } catch (error) {
     throw attempts.toCallerError(error);
   } finally {
@@ -189,14 +176,6 @@ async function sendRequest(
 
 /** Sends one copy, which the host should answer within `timeoutMs`, and waits `waitMs` for its reply. */
 type Send = (timeoutMs: number, waitMs: number) => Promise<Message>;
-
-function withHostCheck(requester: Requester, { verb, id }: ApiRequest, send: Send): Send {
-  const { bus, subjects } = requester;
-  return refusingOlderHosts(verb, send, () => {
-    const headers = requestHeaders(requester, undefined);
-    return bus.request(subjects.api('get', id), EMPTY, { timeoutMs: CLIENT_LIMITS.attemptMs, headers });
-  });
-}
 
 /** A client has a budget from its first late request on. */
 const budgets = new WeakMap<Session, RetryBudget>();

@@ -20,7 +20,6 @@ import {
 } from '../drivers/storage/real-locations.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { removeContext } from './context.ts';
-import { startDnsForOlderAgent } from './dns/older-agent.ts';
 import { openSuspension } from './node/agent-suspension.ts';
 import type { Progress, Step } from './reporting.ts';
 import { checkNoProgramRuns, lockToStop } from './state/directory-lock.ts';
@@ -80,7 +79,6 @@ export async function stopCluster(options: StopOptions): Promise<boolean> {
       step.update('removing containers and their network');
       await removeRealNode({ ...node, keepPods: true, interrupted });
     } else {
-      await startDnsForOlderAgent(paths, options.clock, (line) => options.progress.log(line));
       await terminateRoles(options);
     }
   } finally {
@@ -102,9 +100,6 @@ export async function terminateRoles(options: StopOptions): Promise<void> {
 
 /** The stop step of the systemd unit. Containers keep running. */
 export async function terminateUnitProcesses(options: StopOptions): Promise<void> {
-  await startDnsForOlderAgent(statePaths(options.directory), options.clock, (line) =>
-    options.progress.log(line),
-  );
   await terminateInOrder(options, UNIT_PROCESS_MS, UNIT_PROCESS_MS);
 }
 

@@ -88,7 +88,6 @@ export function selectedPositions(
   return { from: Math.max(from, to - last + 1), to: Math.min(to, from + limit - 1) };
 }
 
-// COMPAT(0.5.0): its replies have no `next`, so clients call this too.
 /** Adds `next` to a range that has fewer entries than its query selects. */
 export function withNext(query: LogQuery, range: LogRange): LogRange {
   const { uid, entries } = range;

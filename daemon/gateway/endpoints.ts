@@ -17,7 +17,6 @@ import type { Clock, Trace } from '../../messaging/ports.ts';
 import { exponential, retryUntilAborted, updateWithRetry } from '../../messaging/retry.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { sameJson } from '../../schemas/json.ts';
-import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { EndpointSubset, Endpoints } from '../../schemas/service/endpoints.ts';
 
@@ -31,8 +30,6 @@ const MAX_FAILED_PROBES = 3;
 /** Gateways that start at the same time conflict on their updates. */
 const MAX_ATTEMPTS = 20;
 const SERVICE_PORT = 443;
-// COMPAT(0.10.0): its agents would route the Service to its own address, instead of to their relay.
-const ROUTES_TO_ITSELF = /^v?0\.(\d|10)\./;
 
 export interface GatewayEndpointOptions {
   readonly client: Client;
@@ -51,7 +48,7 @@ export interface GatewayEndpointOptions {
 }
 
 interface RelayOptions extends Pick<GatewayEndpointOptions, 'client' | 'trace' | 'serviceIP'> {
-  readonly view: Pick<View, 'get' | 'all'>;
+  readonly view: Pick<View, 'get'>;
 }
 
 export interface Address {
@@ -137,11 +134,9 @@ export async function maintainRelayedEndpoints(
 /** Lists the Service's own address if no gateway is listed, and removes it otherwise. Logs a failure. */
 export async function listServiceAddress({ client, trace, view, serviceIP }: RelayOptions): Promise<void> {
   if (serviceIP === undefined) return;
-  const isOlder = ({ status }: Node) => ROUTES_TO_ITSELF.test(status?.nodeInfo?.kubeletVersion ?? '');
-  const hasOlderNode = [...view.all('nodes')].some(({ record }) => isOlder(record.object));
   const wanted = (listed: Address[]) => {
     const gateways = listed.filter(({ ip }) => ip !== serviceIP);
-    return gateways.length > 0 || hasOlderNode ? gateways : [{ ip: serviceIP, port: SERVICE_PORT }];
+    return gateways.length > 0 ? gateways : [{ ip: serviceIP, port: SERVICE_PORT }];
   };
   const listed = addressesInView(view);
   if (sameJson(wanted(listed), listed)) return;

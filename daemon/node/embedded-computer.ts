@@ -76,7 +76,7 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
   const node = { ...shared, directory: paths.node };
   const removeNode = () =>
     removeRealNode({ ...node, clock, keepImages: true, keepPods: !options.isEphemeral });
-  const unlock = await lockNode(paths, plan);
+  const unlock = await lockNode(paths);
   let previous: ClusterPlan | undefined;
   try {
     previous = readPlan(paths);
@@ -172,18 +172,15 @@ function checkOwner(
   }
 }
 
-async function lockNode({ directory }: StateDirectory, { bridge }: ClusterPlan): Promise<Unlock> {
+async function lockNode({ directory }: StateDirectory): Promise<Unlock> {
   const own = await tryLock(lockName(directory, 'node'));
-  // COMPAT(0.7.0): takes the lock of that release too, whose name depends on how the path is spelled.
-  const former = own && (await tryLock(`troupe-embedded-${bridge}`));
   let lock: DirectoryLock | undefined;
   const unlock = () => {
     lock?.[Symbol.dispose]();
-    former?.();
     own?.();
   };
   try {
-    if (!former) throw inUseError(directory);
+    if (!own) throw inUseError(directory);
     lock = await lockDirectory(directory);
     return unlock;
   } catch (error) {

@@ -42,7 +42,7 @@ export interface SignedApplication {
   readonly jwt: string;
   /** False on the user's own servers, whose account only the operator's key can change. */
   readonly isRevocable: boolean;
-  /** COMPAT(0.10.0): its hosts omit this, and ignore `isUnlimited` and the `LATER_PARTS` of a grant. */
+  /** COMPAT(0.11.0): without this, its command refuses a credential that is unlimited or has object stores. */
   readonly isComplete?: true;
 }
 

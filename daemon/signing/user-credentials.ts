@@ -22,7 +22,6 @@ import { credsText, newUser } from '../../messaging/nats/trust.ts';
 import type { Bucket, World } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { sha256 } from '../../messaging/system/digest.ts';
-import { LATER_PARTS } from '../../schemas/access/nats-grant.ts';
 import { RBAC_API_VERSION } from '../../schemas/access/rbac.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Context } from '../context.ts';
@@ -122,9 +121,7 @@ export class UserCredentials {
         const fix = 'On your own NATS servers, run "troupe up" with --nats-signing-key';
         throw new TroupeError('UNAVAILABLE', `${error.message}. ${fix}`, { cause: error });
       });
-      const { jwt, isRevocable, isComplete } = (await signing) as SignedApplication;
-      if (!isComplete && (isUnlimited || LATER_PARTS.some((part) => grant[part].length > 0)))
-        throw new TroupeError('UNSUPPORTED', 'a host is too old to issue this credential: upgrade all hosts');
+      const { jwt, isRevocable } = (await signing) as SignedApplication;
       return { publicKey, secret: credsText(jwt, seed), isExternal: isRevocable ? undefined : true };
     }
     const signed = await requestSigner(connection, 'user', { id, publicKey, expiresAt, service });

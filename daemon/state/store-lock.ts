@@ -1,11 +1,10 @@
 // Lets one nats-server write a store. The server itself holds the lock, since it can outlive its parent.
-import { spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
-import { closeSync, existsSync } from 'node:fs';
+import { closeSync } from 'node:fs';
 import { findServer } from '../../messaging/nats-server/binary.ts';
 import type { ServerPaths } from '../../messaging/nats-server/configuration.ts';
 import { createLockedFile } from '../../messaging/nats-server/file-lock.ts';
-import { createPipe, toolPath } from '../../messaging/nats-server/named-pipe.ts';
+import { createPipe } from '../../messaging/nats-server/named-pipe.ts';
 import {
   createLock,
   type OwnLock,
@@ -87,25 +86,13 @@ export function checkNoHiddenServer(paths: ServerPaths): Promise<void> {
   return waitOrRefuse(
     directory,
     () =>
-      !(locksIn(directory, isOfServer).length > 0 || hasLogWriter(paths)) ||
+      locksIn(directory, isOfServer).length === 0 ||
       serverProcesses(directory).length > 0 ||
       runningServerPid(
         paths,
         orElse('', () => findServer(process.env)),
       ) !== undefined,
   );
-}
-
-/** Prints 1 if the first file gets a read lease (F_SETLEASE), so the file system has leases, and the second is busy. */
-const LEASE_TRIAL = `sub lease { my $file; open($file, '<', shift) && fcntl($file, 1024, 0) ? 0 : $! + 0 }
-print lease($ARGV[0]) == 0 && lease($ARGV[1]) == 11`;
-
-// COMPAT(0.8.0): its servers hold no lock, but keep their log open. Linux grants no read lease on a file that any
-// process has open for writing. Node.js cannot request a lease, so without Perl such a server is not found.
-function hasLogWriter({ configuration, log }: ServerPaths): boolean {
-  if (process.platform !== 'linux' || !existsSync(log)) return false;
-  const options = { env: { PATH: toolPath() }, encoding: 'utf8', timeout: WAIT_MS } as const;
-  return spawnSync('perl', ['-e', LEASE_TRIAL, configuration, log], options).stdout === '1';
 }
 
 async function waitOrRefuse(directory: string, attempt: () => boolean): Promise<void> {

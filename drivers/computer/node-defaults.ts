@@ -120,21 +120,8 @@ export function evictionThresholdsOf(
   const defaults = DEFAULT_EVICTION_HARD.map((kubelet) =>
     isDiskSpace(kubelet) ? { ...kubelet, percent: Math.min(kubelet.percent!, percent) } : kubelet,
   );
-  return withOtherSignals(
-    evictionHard.filter(({ isDefault }) => !isDefault),
-    defaults,
-  );
-}
-
-// COMPAT(0.8.0): its agent watches only the signals that the plan lists.
-export function storedThresholds(given: readonly Threshold[]): NodeConfig['evictionHard'] {
-  return withOtherSignals(
-    given,
-    DEFAULT_EVICTION_HARD.map((one) => ({ ...one, isDefault: true })),
-  );
-}
-
-function withOtherSignals(given: readonly Threshold[], defaults: readonly Threshold[]): Threshold[] {
+  // COMPAT(0.11.0): its plans also list kubelet's thresholds for the other signals.
+  const given = evictionHard.filter(({ isDefault }) => !isDefault);
   const named = new Set(given.map(({ signal }) => signal));
   return [...given, ...defaults.filter(({ signal }) => !named.has(signal))];
 }

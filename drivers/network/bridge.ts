@@ -4,7 +4,6 @@
 
 import { runProgram } from '../../messaging/system/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { networkOf } from '../../schemas/ipv4-range.ts';
 import { gatewayOf } from '../../schemas/pod-gateway.ts';
 import { BRIDGE_NETFILTER_SETTINGS } from './bridge-netfilter.ts';
 import type { Run } from './real-routes.ts';
@@ -42,13 +41,6 @@ async function runIp(args: readonly string[], run: Run): Promise<string> {
   const { exitCode, stdout, stderr } = await run('ip', args);
   if (exitCode !== 0) throw new TroupeError('SETUP', `ip ${args.join(' ')}: ${stderr.trim()}`);
   return stdout;
-}
-
-/** Resolves to undefined if there is no such bridge. */
-export async function podCidrOfBridge(bridge: string): Promise<string | undefined> {
-  const { exitCode, stdout } = await runProgram('ip', ['-j', '-4', 'address', 'show', 'dev', bridge]);
-  const [gateway] = exitCode === 0 ? parseAddresses(stdout) : [];
-  return gateway && networkOf(gateway);
 }
 
 function parseAddresses(listing: string): string[] {

@@ -7,7 +7,6 @@ import {
   type LogQuery,
   type LogRange,
   readForward,
-  withNext,
 } from '../../messaging/actor-log.ts';
 import { ABORTED } from '../../messaging/shared-abort.ts';
 import type { PublicLogRange } from '../../schemas/custom/page-protocol.ts';
@@ -31,7 +30,7 @@ export async function readPublicLog(
 
 function storedRange({ client }: Services, target: Target, query: LogQuery): Promise<LogRange> {
   return client.raw.ask('readlog', target.id, { body: query }).then(
-    ({ value }) => withNext(query, value as LogRange),
+    ({ value }) => value as LogRange,
     (error: unknown) => (hasCode(error, 'NOT_FOUND') ? NO_LOG : Promise.reject(error)),
   );
 }

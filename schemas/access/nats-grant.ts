@@ -36,7 +36,7 @@ export const GRANT_ANNOTATIONS: Readonly<Record<GrantPart, string>> = {
 };
 export const GRANT_PARTS = Object.keys(GRANT_ANNOTATIONS) as GrantPart[];
 /** The parts that 0.10.0 does not know. */
-export const LATER_PARTS: readonly GrantPart[] = ['objectStores', 'readOnlyObjectStores', 'advisories'];
+const LATER_PARTS: readonly GrantPart[] = ['objectStores', 'readOnlyObjectStores', 'advisories'];
 
 /** See actor-grant.ts. */
 export const ACTOR_ANNOTATIONS = {

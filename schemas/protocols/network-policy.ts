@@ -32,7 +32,7 @@ export const NodePolicies = t.intersection(
       pods: t.record(t.string, Isolation),
       addressSets: t.array(t.array(Span)),
     }),
-    // COMPAT(0.4.0): an agent cannot tell that its hosts run that release, and must enforce their policies.
+    // COMPAT(0.4.0): the policies that its agent has saved lack this, and a node enforces them until a host answers.
     t.partial({ localPeers: t.array(LocalPeers) }),
   ],
   'NodePolicies',

@@ -45,8 +45,6 @@ export const SnapshotAnswer = t.union(
         takenAt: meta(t.number, 'Epoch milliseconds.'),
         pausedMs: meta(t.number, 'How long the pods that write to the volume were paused.'),
         isVerified: meta(t.boolean, 'Whether the snapshot was read back.'),
-        // COMPAT(0.10.0)
-        hasTwin: meta(t.boolean, 'Only an agent of 0.10 sets it. Later hosts ignore it.'),
         copyPercent: meta(t.number, 'How much of the room for it the temporary copy took.'),
         listing: meta(t.string, 'For a handle that lists a repository, a page of its snapshots as JSON.'),
       }),
@@ -59,16 +57,7 @@ export type SnapshotAnswer = t.TypeOf<typeof SnapshotAnswer>;
 
 /** `unsnapshot`: deletes a snapshot. Succeeds if the snapshot no longer exists. */
 export const RemoveSnapshot = t.intersection(
-  [
-    t.type({ name: t.string, driver: t.string, handle: t.string }),
-    t.partial({
-      secrets,
-      // COMPAT(0.10.0): only its hosts set these.
-      adopts: meta(t.boolean, 'If true, the node deletes nothing.'),
-      idleSince: meta(t.number, 'Ignored since 0.11.'),
-      isVolumeNode: meta(t.boolean, 'Ignored since 0.11.'),
-    }),
-  ],
+  [t.type({ name: t.string, driver: t.string, handle: t.string }), t.partial({ secrets })],
   'RemoveSnapshot',
 );
 export type RemoveSnapshot = t.TypeOf<typeof RemoveSnapshot>;

@@ -1,6 +1,5 @@
 // Pods on a machine whose /sys/fs/cgroup is read-only, as systemd mounts it with cgroup v1. With cgroup v2 the mounts
-// stay as they are. The tests depend on their order.
-import { hideUnifiedCgroups } from '../../drivers/runtime/cgroups/hybrid-cgroups.ts';
+// stay as they are.
 import { OCI_RUNTIMES } from '../support/containerd-2.ts';
 import { type IsolatedMachine, MIRROR, startIsolatedMachine } from '../support/isolated-machine.ts';
 import { busybox } from '../support/real-cluster.ts';
@@ -44,11 +43,4 @@ test("crun and runc start pods with their limits, and the machine's mounts do no
   }
   expect(await machine.run(MOUNTS)).toBe(before);
   await machine.run('troupe down --yes --directory state');
-});
-
-test('a namespace in which 0.6 has only unmounted the v2 hierarchy loses its mount point', async () => {
-  await machine.attempt('umount /sys/fs/cgroup/unified');
-  const others = await machine.run('ls /sys/fs/cgroup | grep -vx unified');
-  await hideUnifiedCgroups(machine.pid);
-  expect(await machine.run('ls /sys/fs/cgroup')).toBe(others);
 });

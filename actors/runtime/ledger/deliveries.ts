@@ -31,7 +31,7 @@ export const ACKED = 'acked';
 /** In `Troupe-Delivery`, or in the details of a refusal: this read-only message has no entry, and needs no ack. */
 export const UNSTORED = 'unstored';
 
-// COMPAT(0.10.0): its receivers give no details with this text, so senders recognise the text.
+/** Part of the protocol: senders recognise this text. */
 const OVERTAKEN = 'has received a later message of this sender';
 
 /** By `revision`, the sender has committed the outcome of its message with this number. */

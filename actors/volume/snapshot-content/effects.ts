@@ -161,7 +161,7 @@ const take: PerformEffect<SnapshotContent> = async ({ retries }: { retries: numb
     const request = { target, verb: 'snapshot', body, replyCodec: SnapshotAnswer } as const;
     const answer = await callProvisioner(request, scope);
     if (!answer.done) return undefined;
-    const { done: _done, hasTwin: _hasTwin, listing, ...driverStatus } = answer;
+    const { done: _done, listing, ...driverStatus } = answer;
     warnOfLittleRoom(answer.copyPercent ?? 0, scope);
     return {
       type: 'content.taken',
@@ -218,9 +218,7 @@ const remove: PerformEffect<SnapshotContent> = async (
     // The snapshot is gone, and the class repeats the prune.
     if (details.isPruneFailure && (await recordFailedPrune(message, scope)))
       return { type: 'content.removed' };
-    // COMPAT(0.10.0): its agent waits for an acknowledgement of the second writer, which no host sends.
-    const advice = details.hasTwin ? `. To delete the snapshot, upgrade Troupe on node ${target}` : '';
-    return { type: 'content.stuck', message: message + advice };
+    return { type: 'content.stuck', message };
   }
 };
 

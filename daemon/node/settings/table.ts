@@ -4,7 +4,6 @@ import { parseEvictionThresholds } from '../../../actors/node/agent/eviction/thr
 import { IMAGE_THRESHOLDS } from '../../../actors/node/agent/images/thresholds.ts';
 import { parseReserved, sumReserved } from '../../../actors/node/agent/resources/reserved.ts';
 import type { NodeConfig } from '../../../drivers/computer/node-config.ts';
-import { storedThresholds } from '../../../drivers/computer/node-defaults.ts';
 import { MAX_PODS, nodeIpProblem } from '../../../drivers/computer/real-computer.ts';
 import { SCHEDULERS } from '../../../drivers/network/ipvs/virtual-services.ts';
 import { PROXY_MODES } from '../../../drivers/network/packet-rules.ts';
@@ -73,7 +72,7 @@ export const NODE_SETTINGS: Readonly<Record<keyof NodeSettings, Setting>> = {
     argument: 'thresholds',
     help: 'eviction thresholds, such as memory.available<100Mi,nodefs.available<10%',
     storedAs: 'evictionHard',
-    parse: (text) => storedThresholds(parseEvictionThresholds(text)),
+    parse: parseEvictionThresholds,
   },
   evictionPressureTransitionPeriod: {
     type: 'string',

@@ -1,7 +1,6 @@
 // Hides the cgroup v2 hierarchy of a cgroup v1 computer in containerd's mount namespace, because crun rejects that
 // hybrid layout. Unmounting it is not enough: crun then writes to the empty mount point, which systemd has made
 // read-only. So the namespace gets its own /sys/fs/cgroup, with only the v1 hierarchies and the links to them.
-import { runProgram } from '../../../messaging/system/programs.ts';
 
 /** For a shell with `set -e`, in a mount namespace with its own /run/containerd. */
 export const HIDE_UNIFIED_SCRIPT = `root=/sys/fs/cgroup copy=/run/containerd/cgroup
@@ -23,13 +22,3 @@ fi`;
 
 /** The arguments of `unshare` that try the same in a temporary namespace. */
 export const HIDE_UNIFIED_TRIAL = ['-m', 'sh', '-ec', `mount -t tmpfs tmpfs /run\n${HIDE_UNIFIED_SCRIPT}`];
-
-/**
- * COMPAT(0.6.0): repairs the namespace of a containerd or shim that an earlier release has started. A namespace with a
- * writable mount point works, and stays as it is.
- */
-export async function hideUnifiedCgroups(pid: number, log?: (line: string) => void): Promise<void> {
-  const script = `[ ! -w /sys/fs/cgroup/unified ] || exit 0\n${HIDE_UNIFIED_SCRIPT}`;
-  const { exitCode, stderr } = await runProgram('nsenter', ['-t', String(pid), '-m', 'sh', '-ec', script]);
-  if (exitCode !== 0) log?.(`cannot hide the cgroup v2 hierarchy from crun: ${stderr.trim()}`);
-}

@@ -129,15 +129,6 @@ export function hasUserSettings(text: string, paths: ContainerdPaths, settings: 
   return text.includes(`${sandboxImageLine(settings)}\n`) && text.endsWith(registrySection(paths, settings));
 }
 
-// COMPAT(0.8.0): its containerd, which has no additions, uses overlayfs also where no overlay can be mounted.
-export function hasFailingSnapshotter(text: string, { defaults }: Pick<ConfigInput, 'defaults'>): boolean {
-  return (
-    defaults?.snapshotter === 'native' &&
-    !text.startsWith(DIGEST) &&
-    text.includes('snapshotter = "overlayfs"')
-  );
-}
-
 const DIGEST = '# Digest of the settings: ';
 
 /** A merged file does not show which of its keys were added. */

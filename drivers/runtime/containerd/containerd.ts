@@ -21,14 +21,13 @@ import {
 } from '../../../messaging/system/processes.ts';
 import { runProgram } from '../../../messaging/system/programs.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { HIDE_UNIFIED_SCRIPT, hideUnifiedCgroups } from '../cgroups/hybrid-cgroups.ts';
+import { HIDE_UNIFIED_SCRIPT } from '../cgroups/hybrid-cgroups.ts';
 import { connectCri } from '../cri/cri.ts';
 import { protectFromOomKiller } from '../oom-score.ts';
 import {
   type ContainerdPaths,
   containerdConfig,
   containerdPaths,
-  hasFailingSnapshotter,
   hasUserSettings,
   type RuntimeDefaults,
   type UserSettings,
@@ -128,14 +127,13 @@ export async function startContainerd(options: ContainerdOptions): Promise<Conta
   const running = await runningContainerd(paths);
   if (running !== undefined) {
     const config = await readFile(paths.config, 'utf8').catch(() => '');
-    const isCurrent = hasUserSettings(config, paths, options) && !hasFailingSnapshotter(config, options);
+    const isCurrent = hasUserSettings(config, paths, options);
     if (
       isCurrent &&
       (await waitUntilReady(paths, running, options.clock, () => isContainerd(running, paths.config)))
     ) {
       options.log?.(`adopted the running containerd (process ${running})`);
       await protectFromOomKiller(running);
-      await hideUnifiedCgroups(running, options.log);
       return adoptContainerd(paths, running, options.clock);
     }
     const reason = isCurrent ? 'is not responding' : 'has other settings';
@@ -161,7 +159,6 @@ export async function launchContainerd(
   const program = await requiredProgram('containerd', 'containerd');
   const shim = shimsOf(paths.socket)[0];
   if (shim !== undefined) {
-    await hideUnifiedCgroups(shim, log);
     await recordInterruptedStarts(paths, clock).catch((error: Error) =>
       log?.(`cannot record the interrupted starts of containers: ${error.message}`),
     );

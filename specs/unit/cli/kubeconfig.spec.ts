@@ -222,17 +222,10 @@ test('a gateway on loopback removes lost gateways, but not one that adds itself 
   expect([listed[1], listed[2], listed[7]]).toEqual([[lost, hidden, live], [live], [hidden, live]]);
 });
 
-test("the Endpoints list the Service's own address only while no gateway is exposed and no node runs 0.10", async () => {
+test("the Endpoints list the Service's own address only while no gateway is exposed", async () => {
   await using cluster = await startCluster({ nodes: 0 });
   const { view } = cluster.hosts[0]!.kernel;
   const options = { client: cluster, clock: cluster.clock, trace: silentTrace, serviceIP: '10.96.0.1' };
-  const listWith = (kubeletVersion: string) => {
-    const node = { record: { object: { status: { nodeInfo: { kubeletVersion } } } } };
-    return listServiceAddress({
-      ...options,
-      view: { get: (key: string) => view.get(key), all: () => [node] } as any,
-    });
-  };
   const untilSliceHas = async (expected: string) => {
     for await (const { object } of cluster.watch('endpointslices')) {
       const { metadata, endpoints = [], ports = [] } = object as any;
@@ -242,17 +235,12 @@ test("the Endpoints list the Service's own address only while no gateway is expo
         break;
     }
   };
-  await listWith('0.11.0');
-  await untilSliceHas('kubernetes 10.96.0.1:443');
-  await listWith('0.10.0');
-  expect(gatewayAddressesIn((await cluster.get('endpoints', 'kubernetes')) as Endpoints)).toEqual([]);
-  await view.reach(Number((await cluster.get('endpoints', 'kubernetes')).metadata.resourceVersion));
-  await listWith('0.11.0');
+  await listServiceAddress({ ...options, view });
   await untilSliceHas('kubernetes 10.96.0.1:443');
 
   const withdraw = publishGatewayEndpoint({ ...options, address: '10.0.0.1', port: 6443 });
   await untilSliceHas('kubernetes 10.0.0.1:6443');
-  await listWith('0.11.0');
+  await listServiceAddress({ ...options, view });
   expect(gatewayAddressesIn((await cluster.get('endpoints', 'kubernetes')) as Endpoints)).toEqual([
     { ip: '10.0.0.1', port: 6443 },
   ]);

@@ -70,12 +70,14 @@ test.each([0.5, 1, 2, 3])('on a disk of %d GiB, pods are evicted before they rea
   expect(freeBytes).toBeGreaterThan(reserveBytes({ freeBytes, totalBytes }, 0));
 });
 
-test('the plan lists every signal for an agent of 0.8, and a new node keeps its own defaults', () => {
-  const plan = parseNodeFlags({ evictionHard: 'pid.available<9' }, 'up');
-  expect(plan.evictionHard).toMatchObject([{ signal: 'pid.available' }, ...DEFAULT_EVICTION_HARD]);
-  expect(diskEvictionBytes(100 * GIB, evictionThresholdsOf(plan, newNodeDefaults(), 100 * GIB))).toBe(
-    5 * GIB,
-  );
+test("a node keeps its own defaults for the other signals, also if a plan of 0.11 lists kubelet's", () => {
+  const { evictionHard: given } = parseNodeFlags({ evictionHard: 'pid.available<9' }, 'up');
+  expect(given).toMatchObject([{ signal: 'pid.available' }]);
+  const listed = DEFAULT_EVICTION_HARD.map((one) => ({ ...one, isDefault: true }));
+  for (const evictionHard of [given, [...given!, ...listed]]) {
+    const thresholds = evictionThresholdsOf({ evictionHard }, newNodeDefaults(), 100 * GIB);
+    expect(diskEvictionBytes(100 * GIB, thresholds)).toBe(5 * GIB);
+  }
 });
 
 test.each([

@@ -6,7 +6,12 @@ import { decode, encode } from '../../../messaging/envelope.ts';
 import { OLDEST_PEER, RELEASE, VERSION } from '../../../schemas/version.ts';
 import { RuntimeWorld, reply } from '../../support/runtime-world.ts';
 
-const FIELDS = { 2: {}, 4: { sessions: true }, 5: { sessions: true, receipts: true, format: 5 } };
+const FIELDS = {
+  2: {},
+  4: { sessions: true },
+  5: { sessions: true, receipts: true, format: 5 },
+  10: { troupe: 10 },
+};
 const FORMER = releaseFields('heartbeat', OLDEST_PEER);
 
 /** Sends heartbeats as a process of that release does, and stops as it does when a newer one has its name. */
@@ -96,6 +101,8 @@ test("a cluster's host knows the oldest replica of each kind, until its heartbea
 });
 
 describe.each([
+  [10, undefined, 'host or replica "old"'],
+  [10, 'carts_spec_dev', 'replica "old" of carts.spec.dev'],
   [5, undefined, 'host or replica "old"'],
   [4, undefined, 'host or replica "old"'],
   [2, undefined, 'host or replica "old"'],
@@ -106,7 +113,7 @@ describe.each([
   test('that holds a shard keeps running, and the host does not start until it has crashed', async () => {
     const world = new RuntimeWorld();
     const old = peer(world, 'old', FIELDS[release], group);
-    await old.lease(release === 5 ? { seen: 1 } : {});
+    await old.lease(release < 5 ? {} : { seen: 1, ...(release > 5 && { troupe: release }) });
     await expect(world.host('h1')).rejects.toMatchObject({
       code: 'SETUP',
       message: expect.stringContaining(text),

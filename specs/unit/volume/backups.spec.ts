@@ -5,7 +5,6 @@ import { answerForHandle } from '../../../actors/node/ports/snapshot-rules.ts';
 import { expiredOf } from '../../../actors/volume/claim/snapshot-retention.ts';
 import { MemoryStorage } from '../../../drivers/storage/memory.ts';
 import { damageSnapshot } from '../../../drivers/storage/memory-snapshots.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
 import { originOf, originTags } from '../../../schemas/volume/snapshot-tags.ts';
 import { CLASSES, ids, list, SCHEDULE } from '../../support/snapshot-backups.ts';
 import { CLAIM, SnapshotWorld } from '../../support/snapshot-world.ts';
@@ -216,33 +215,4 @@ test('[long] no snapshot is deleted while its class has the annotation two-write
   await annotate(null);
   await world.advanceSeconds(70);
   expect(await ids(world)).toHaveLength(2);
-});
-
-test('a deletion that an agent of 0.10 refuses for a second writer says to upgrade its node', async () => {
-  const world = await new SnapshotWorld().open();
-  await world.save('manual');
-  const refusal = new TroupeError('REFUSED', 'found a second writer', { details: { hasTwin: true } });
-  const spy = jest.spyOn(StorageRequestHandler.prototype, 'handle').mockRejectedValue(refusal);
-  await world.remove('volumesnapshots', 'manual');
-  await world.advanceSeconds(10);
-  spy.mockRestore();
-  expect((await world.troupe('why volumesnapshot/manual')).text).toMatch(/upgrade Troupe on node \w+/);
-});
-
-test('a node deletes nothing when a host of 0.10 acknowledges a second writer', async () => {
-  const world = await new SnapshotWorld().open();
-  await world.save('manual');
-  const { handle } = StorageRequestHandler.prototype;
-  const spy = jest.spyOn(StorageRequestHandler.prototype, 'handle').mockImplementation(function (
-    this: unknown,
-    verb,
-    body,
-  ) {
-    return handle.call(this, verb, verb === 'unsnapshot' ? { ...(body as object), adopts: true } : body);
-  });
-  await world.remove('volumesnapshots', 'manual');
-  await world.advanceSeconds(5);
-  expect(spy.mock.calls.map(([verb]) => verb)).toContain('unsnapshot');
-  spy.mockRestore();
-  expect(await ids(world)).toHaveLength(1);
 });

@@ -97,8 +97,7 @@ class Scrapes {
       await checkAccess(access);
     } catch (cause) {
       if (!hasCode(cause, 'UNAVAILABLE', 'TIMEOUT')) throw cause;
-      // COMPAT(0.10.0): its hosts do not answer this request.
-      throw new TroupeError('UNAVAILABLE', 'no host of release 0.11 or later can check the token', { cause });
+      throw new TroupeError('UNAVAILABLE', 'no host can check the token', { cause });
     } finally {
       this.checks -= 1;
     }

@@ -67,8 +67,6 @@ export class StorageRequestHandler {
       }
       case 'unsnapshot': {
         const request = readUnsnapshot(body);
-        // COMPAT(0.10.0): its host sends this to acknowledge a second writer, and expects no deletion.
-        if (request.adopts) return Promise.resolve({ done: true });
         return this.runOperation(`unsnapshot ${request.name}`, async () => {
           await driver.unsnapshot(request);
           return { done: true };

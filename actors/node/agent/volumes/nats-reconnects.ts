@@ -51,7 +51,6 @@ export class NatsReconnects {
     write: () => Promise<void>,
   ): Promise<void> {
     const { clock } = this.options.node;
-    // COMPAT(0.10.0): its hosts choose no turn.
     const turn = clock.now() + (credential.reconnectAfterMs ?? this.validMs() / 2);
     // Troupe's own client connects again as soon as it sees new files, and must keep those connections.
     const early = credential.actors && (await this.find(servers));

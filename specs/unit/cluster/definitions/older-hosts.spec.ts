@@ -20,7 +20,7 @@ function beat(world: KernelWorld, host: string, number: number, fields = {}) {
 test.each([
   ['0.4.0', {}],
   ['0.5.0', { readsFormat: true }],
-  ['0.5.0 that one of 0.6.0 reports', { troupe: 5, process: 'host "old"' }],
+  ['0.10.0', { troupe: 10, process: 'host "old"' }],
 ])('a service does not start beside a host of %s, and names it', async (_, fields) => {
   const world = new KernelWorld();
   const opened = encodeParts([{ head: { settings: { shards: 64 }, ...fields } }]);
