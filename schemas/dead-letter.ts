@@ -144,13 +144,10 @@ export const MAX_NAMED_CALLS = 20;
 
 export type ReviewReason = Exclude<DeadLetterSpec['review'], 'Omitted' | undefined>;
 
-// COMPAT(0.7.0): it would redeliver an entry that a user names. Its actors refuse this value as a `run`.
-export const NO_RUN = '{}';
-
 /** Turns the dead letter of a call into an entry for review, when its caller gets the error after all. */
 export const LIST_FOR_REVIEW = {
   type: 'object.patch',
-  body: { spec: { final: 'Reported', review: 'PartlyApplied', run: NO_RUN, callerLeft: null } },
+  body: { spec: { final: 'Reported', review: 'PartlyApplied', run: null, callerLeft: null } },
 } as const;
 
 /** The annotation on a kind's definition with the milliseconds for which the limits spare its dead letters. */

@@ -57,7 +57,7 @@ export {
 } from './message.ts';
 export { Runtime } from './runtime.ts';
 export { ACK_DELAY_MS } from './sharding/ack-queue.ts';
-export { heartbeatIn, releaseFields, releaseOf } from './sharding/heartbeat.ts';
+export { heartbeatIn, releaseOf } from './sharding/heartbeat.ts';
 export type { NodeAuthorizer } from './sharding/mailbox-listener.ts';
 export { preferredHost } from './sharding/owners.ts';
 export type { OldestRelease } from './sharding/peer-releases.ts';

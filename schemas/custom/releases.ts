@@ -7,6 +7,7 @@ import type { Outline } from './outline.ts';
 /** Written by `troupe actor rollback`. */
 export const ROLLBACK = 'troupe.dev/rollback';
 
+// COMPAT(0.11.0): it stores an entry with this ID among the releases.
 const FORMAT_MARK = 'format-5';
 
 /** The hash in `handlers` of an event that has a reply and no transition. */
@@ -104,20 +105,6 @@ export function releasesOf(definition: KubeObject | undefined): Releases {
     parsed.set(annotations, { checked, started, rollback });
   }
   return parsed.get(annotations)!;
-}
-
-// COMPAT(0.4.0): the mark makes it check the records at its start, so that it stops before it registers the kind again.
-/** The value of {@link CHECKED_RELEASE}, with a mark in the form of a release. */
-export function releaseAnnotation(checked: CheckedRelease): string {
-  const mark = {
-    id: FORMAT_MARK,
-    digest: FORMAT_MARK,
-    version: checked.version + 1,
-    handlers: {},
-    serial: -1,
-    activeAt: 0,
-  };
-  return JSON.stringify({ ...checked, releases: [mark, ...(checked.releases ?? [])] });
 }
 
 /** The releases by their last start, the latest first. */

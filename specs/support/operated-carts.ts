@@ -70,12 +70,6 @@ export async function start(options = {}) {
   return {
     ...{ ...started, run, api, clock, code, Cart, Order, cart, send, stored, warnings },
     state: async () => (await stored())?.actor.context.state as any,
-    /** The record version as 0.6.0 finds it. */
-    async version(id = 'a') {
-      const bucket = await clock.until(network.store('reader').bucket('troupe_spec'));
-      const entry = await clock.until(bucket.get(`carts_actors_troupe_dev.default.${id}`));
-      return JSON.parse(Buffer.from(entry!.value).toString()).actor.version;
-    },
     letters: async () => (await run(api.resource('deadletters').list())).items,
     /** Delays the host's next message to such a subject until `change` is done. */
     overtake(pattern: RegExp, change: () => Promise<unknown>) {

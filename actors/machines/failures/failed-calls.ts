@@ -7,7 +7,7 @@ import type { AnyEventObject } from 'xstate';
 import { failureTitle } from '../../../messaging/history.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
-import { type NamedCalls, NO_RUN, type ReviewReason } from '../../../schemas/dead-letter.ts';
+import type { NamedCalls, ReviewReason } from '../../../schemas/dead-letter.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorHandle, EventMessage, LoadedRecord, StoredFailure } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
@@ -131,7 +131,7 @@ export function letterOfFailure(
     error: errorOfFailure(failure),
     stack,
     release,
-    run: fate === 'listed' ? NO_RUN : run,
+    run: fate === 'listed' ? undefined : run,
     notes,
     calls: named?.calls,
     moreCalls: named?.moreCalls,

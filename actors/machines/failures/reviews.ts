@@ -7,7 +7,7 @@ import type { AnyEventObject } from 'xstate';
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { callText } from '../../../schemas/custom/failure-text.ts';
-import { NO_RUN, type ReviewReason } from '../../../schemas/dead-letter.ts';
+import type { ReviewReason } from '../../../schemas/dead-letter.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { DELETE } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
@@ -54,7 +54,6 @@ export function reviewOf(
     release: definition.announced().id,
     isReported: true,
     review: { reason, ...named },
-    run: NO_RUN,
   };
 }
 

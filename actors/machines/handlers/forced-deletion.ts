@@ -4,7 +4,6 @@
 // would hide the calls, so an entry for review, which nothing applies, names them from before the removal.
 
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
-import { NO_RUN } from '../../../schemas/dead-letter.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { ActorRecord, EventMessage, Runtime } from '../../runtime/index.ts';
 import { type FailedMessage, storeDeadLetter, storeUntilStopped } from '../failures/dead-letters.ts';
@@ -64,7 +63,7 @@ export class PartlyApplied {
     const entry: FailedMessage = {
       ...letter,
       id,
-      run: NO_RUN,
+      run: undefined,
       review: 'PartlyApplied',
       ...marksOf('listed'),
     };

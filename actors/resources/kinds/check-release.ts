@@ -7,12 +7,7 @@
 import { keyOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { CHECKED_RELEASE, definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
-import {
-  type CheckedRelease,
-  type Releases,
-  releaseAnnotation,
-  releasesOf,
-} from '../../../schemas/custom/releases.ts';
+import { type CheckedRelease, type Releases, releasesOf } from '../../../schemas/custom/releases.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import {
@@ -79,7 +74,7 @@ export async function checkRelease(
       `${definition.kind.kind}: this release needs an upgrade:\n${problems.join('\n')}`,
     );
   if (replica && isHosted) await checkMethods(definition, replica, releases, host);
-  const annotations = { ...crd.metadata.annotations, [CHECKED_RELEASE]: releaseAnnotation(own) };
+  const annotations = { ...crd.metadata.annotations, [CHECKED_RELEASE]: JSON.stringify(own) };
   return { ...crd, metadata: { ...crd.metadata, annotations } };
 }
 

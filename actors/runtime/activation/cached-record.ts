@@ -18,7 +18,6 @@ import {
 import { MARK_KEY, markIn } from '../store/compaction/compaction-mark.ts';
 import { encodeTerms, type Indexed, indexedOf } from '../store/index/index-terms.ts';
 import { withInputs } from '../store/pages/input-pages.ts';
-import { inStoredFormat } from '../store/record/format-7.ts';
 import {
   type ActorRecord,
   decodeEntry,
@@ -236,12 +235,11 @@ export class CachedRecord {
     let stored = recordWith(this.outcomesWith(current));
     const maxBytes = host.world.bus.maxPayloadBytes - HEADER_BYTES;
     const json = this.jsonOf(object);
-    const formatted = inStoredFormat(stored);
-    const shared = this.encodeShared(formatted, json, pages, maxBytes, large);
-    let value = shared ?? encodeRecord(formatted, json);
+    const shared = this.encodeShared(stored, json, pages, maxBytes, large);
+    let value = shared ?? encodeRecord(stored, json);
     if (value.length > maxBytes) {
       stored = recordWith(this.outcomesWith(withoutReceiptReply(current), smallestOutcomes));
-      value = encodeRecord(inStoredFormat(stored));
+      value = encodeRecord(stored);
     }
     const isInView = host.view.follows(this.id.plural);
     if (isInView) host.view.expect(key, value, stored, codec.isModifiedInPlace);

@@ -16,7 +16,6 @@ import type { ActorMessage } from '../message.ts';
 import { readMark } from '../store/compaction/compaction-mark.ts';
 import { encodeTerms, type IndexRules, indexedOf, isIndexed } from '../store/index/index-terms.ts';
 import { removeInputs, withInputs } from '../store/pages/input-pages.ts';
-import { inStoredFormat } from '../store/record/format-7.ts';
 import {
   type ActorRecord,
   encodeRecord,
@@ -76,7 +75,7 @@ export class OutsideWriter {
     const outcomes = this.outcomes(pruneOutcomes, isOutcomeOnly);
     const { object, actor } = stamped(record, isOutcomeOnly ? { id: this.message.id } : this.message);
     const whole = { object, actor: { ...actor, outcomes } };
-    const value = encodeRecord(inStoredFormat(whole));
+    const value = encodeRecord(whole);
     const revision = await this.write(value, (expected) => host.bucket.update(key, value, expected));
     void removeInputs(host, key, inputPagesOf(decoded));
     return revision;

@@ -34,19 +34,7 @@ export interface HostHeartbeat extends HostIncarnation {
   readonly moves?: ShardMoves;
 }
 
-// COMPAT(0.5.0): it can hear this process before one of the two is refused. Without these flags, it would take that for
-// a rollback to 0.4.0 or older, rewrite records outside their owners, and stop keeping receipts.
-const FORMER_FLAGS = {
-  heartbeat: { sessions: true, receipts: true, format: 5 },
-  opened: { readsFormat: true },
-} as const;
-
-/** How a heartbeat, or a host's reply to a service, states a release. */
-export function releaseFields(of: keyof typeof FORMER_FLAGS, release = RELEASE): { troupe: number } {
-  return { troupe: release, ...FORMER_FLAGS[of] };
-}
-
-/** The inverse of {@link releaseFields}. It is 5 for 0.5.0 and all earlier releases, which send no number. */
+/** The release in a heartbeat, or in a reply to a service. It is 5 for 0.5.0 and earlier releases, which send no number. */
 export function releaseOf({ troupe }: { readonly troupe?: number }): number {
   return typeof troupe === 'number' ? troupe : 5;
 }

@@ -15,9 +15,10 @@ import { backgroundOf } from '../../../messaging/background-clock.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import type { Bus, Clock, Message, Subscription, Trace } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
+import { RELEASE } from '../../../schemas/version.ts';
 import type { RuntimeLimits } from '../limits.ts';
 import type { ReadableVersions } from '../store/record/versions.ts';
-import { type HostHeartbeat, heartbeatIn, releaseFields } from './heartbeat.ts';
+import { type HostHeartbeat, heartbeatIn } from './heartbeat.ts';
 import { isUnsubscribed } from './host-pings.ts';
 import { isNewerIncarnation } from './unique-name.ts';
 
@@ -307,7 +308,7 @@ export class HostMembership {
       stored: this.options.stored?.(),
       holds,
       address: this.options.address,
-      ...releaseFields('heartbeat'),
+      troupe: RELEASE,
       ...this.options.release?.(),
     };
     try {

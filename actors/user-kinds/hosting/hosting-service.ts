@@ -9,7 +9,6 @@ import { userInbox } from '../../../messaging/user-subjects.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { activeCredential, userOf } from '../../access/credentials.ts';
 import { type Host, type OpenBuckets, streamErrorHeaders } from '../../resources/index.ts';
-import { releaseFields } from '../../runtime/index.ts';
 import type { Caller } from './caller.ts';
 import { admitForService } from './cluster-admission.ts';
 import { changesAfter, checkNeeds, objectsPage, scanPage } from './feed-handler.ts';
@@ -126,7 +125,7 @@ export class HostingService {
         if (caller) await checkNeeds(host, caller, part);
         const { release = 0, process } = host.peers.oldest('') ?? {};
         const { settings } = this.opened;
-        const head: Opened = { settings, grant: caller?.grant, ...releaseFields('opened', release), process };
+        const head: Opened = { settings, grant: caller?.grant, troupe: release, process };
         return [{ head }];
       }
       case 'objects':

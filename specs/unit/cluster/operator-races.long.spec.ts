@@ -124,49 +124,20 @@ describe('a bulk operation', () => {
   });
 });
 
-describe('a record has format 7 only while it has', () => {
-  test.each([
-    [1, 701],
-    [9_000, 1_201],
-  ])('a delayed send with onRefused, beside %i bytes', async (bytes, expected) => {
-    const { run, clock, cart, send, state, version, service, serve } = await start();
+test.each([1, 9_000])(
+  'a delayed send keeps its onRefused through a pause and a crash, beside %i bytes',
+  async (bytes) => {
+    const { run, clock, cart, send, state, service, serve } = await start();
     await send('set', { text: 'x'.repeat(bytes) });
-    const before = await version();
     await send('offer', { delay: '20s' });
-    expect(await version()).toBe(expected);
     await run(cart.pause());
-    expect(await version()).toBe(701);
     service.crash();
     await serve('s2');
     await run(cart.resume());
     await clock.advance(25_000);
-    expect([(await state()).reason, await version()]).toEqual(['no', before]);
-  });
-
-  test('such a send in its outbox, or as a running or waiting call', async () => {
-    const { run, api, clock, Cart, send, version } = await start();
-    const versions = async () => [await version('a'), await version('b')];
-    const receiver = api.actor(Cart, 'b');
-    await run(receiver.send({ type: 'work', input: { ms: 10_000 } }).then(() => receiver.pause()));
-    await send('offer', { method: 'work' });
-    expect(await versions()).toEqual([701, undefined]);
-    await run(receiver.resume());
-    for (const expected of [701, 701, undefined]) {
-      await clock.advance(7_000);
-      expect(await versions()).toEqual([undefined, expected]);
-    }
-  });
-
-  test('a handler with the key of an earlier actor', async () => {
-    const { run, clock, cart, send, version } = await start();
-    await send('work', { ms: 3_000, mayFail: true });
-    await clock.advance(4_000);
-    await run(cart.delete().then(() => cart.retry()));
-    expect(await version()).toBe(701);
-    await clock.advance(4_000);
-    expect(await version()).toBeUndefined();
-  });
-});
+    expect((await state()).reason).toBe('no');
+  },
+);
 
 describe('an edit', () => {
   const edit = { context: { state: { cents: 500, since: new Date(7) } } };

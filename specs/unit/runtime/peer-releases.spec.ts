@@ -1,5 +1,5 @@
 // A release runs beside the one before it, and refuses older processes.
-import { releaseFields, releaseOf } from '../../../actors/runtime/sharding/heartbeat.ts';
+import { releaseOf } from '../../../actors/runtime/sharding/heartbeat.ts';
 import { subjectsFor } from '../../../actors/runtime/sharding/shard-groups.ts';
 import { isNewerIncarnation } from '../../../actors/runtime/sharding/unique-name.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
@@ -12,7 +12,7 @@ const FIELDS = {
   5: { sessions: true, receipts: true, format: 5 },
   10: { troupe: 10 },
 };
-const FORMER = releaseFields('heartbeat', OLDEST_PEER);
+const FORMER = { troupe: OLDEST_PEER };
 
 /** Sends heartbeats as a process of that release does, and stops as it does when a newer one has its name. */
 function peer(world: RuntimeWorld, host: string, fields: object, shardGroup?: string) {
@@ -50,15 +50,9 @@ function peer(world: RuntimeWorld, host: string, fields: object, shardGroup?: st
   return process;
 }
 
-test('the number is the minor version, and a heartbeat has it beside the flags that 0.5.0 reads', () => {
+test('the number is the minor version, and a heartbeat without one counts as 0.5', () => {
   expect(VERSION.startsWith(`0.${RELEASE}.`)).toBe(true);
-  expect(releaseFields('heartbeat')).toEqual({ troupe: RELEASE, ...FIELDS[5] });
-  expect([releaseFields('heartbeat'), FIELDS[5], FIELDS[4], FIELDS[2]].map(releaseOf)).toEqual([
-    RELEASE,
-    5,
-    5,
-    5,
-  ]);
+  expect([{ troupe: RELEASE }, FIELDS[5], FIELDS[4], FIELDS[2]].map(releaseOf)).toEqual([RELEASE, 5, 5, 5]);
 });
 
 test('the oldest release is that of a running peer, and rises when the peer has gone', async () => {
@@ -141,6 +135,6 @@ describe.each([
 
 test('a lease of 0.4.0 does not count against the newer process that has taken its name', async () => {
   const world = new RuntimeWorld();
-  await peer(world, 'h2', releaseFields('heartbeat')).lease();
+  await peer(world, 'h2', { troupe: RELEASE }).lease();
   expect((await world.host('h1')).peers.oldest()).toMatchObject({ release: RELEASE });
 });

@@ -22,8 +22,8 @@ import {
   sharedText,
 } from './shared-values.ts';
 
-/** The stored version of a record in format 7 is this much higher than that of its kind (format-7.ts). */
-export const FORMAT_7_OFFSET = 700;
+/** The stored version of a record in format 7 is this much higher than that of its kind. */
+const FORMAT_7_OFFSET = 700;
 /** A child's `cause` that starts with this is followed by its whole idempotency key. No digest has this character. */
 export const KEPT_KEY = '=';
 
