@@ -2,6 +2,7 @@
 // functions, so users' options are checked here.
 import * as host from '../actors/host.ts';
 import * as agent from '../actors/node/agent/agent.ts';
+import { AGENT_LIMITS } from '../actors/node/agent/limits.ts';
 import * as server from '../daemon/nats-server/index.ts';
 import * as memory from '../messaging/memory/index.ts';
 import type { MemoryNetworkOptions } from '../messaging/memory/network.ts';
@@ -92,7 +93,10 @@ export const AGENT_OPTIONS = fields<agent.AgentOptions>({
   reserved: anyObject,
   info: anyObject,
   identity: anyObject,
-  limits: anyObject,
+  limits: fields({
+    ...Object.fromEntries(Object.keys(AGENT_LIMITS).map((name) => [name, atLeast(0)])),
+    stream: anyObject,
+  }),
   avoidCidrs: array,
   onPodCIDR: callback,
   podRoutes: driver,

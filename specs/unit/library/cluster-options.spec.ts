@@ -87,4 +87,8 @@ test('the documented example of startAgent registers a node, and missing drivers
   await expect(run(world, startAgent, () => ({}))).rejects.toThrow(
     'startAgent: options.runtime: is required',
   );
+  const withUnknownLimit = (options: any) => ({ ...simulatedDrivers(options), limits: { awayMs: 1 } });
+  await expect(run(world, startAgent, withUnknownLimit)).rejects.toThrow(
+    'startAgent: options.limits.awayMs: unknown option',
+  );
 });
