@@ -27,7 +27,7 @@ import { isRetryMachine, withoutRetry } from './invoke-identity.ts';
 import { REPORT, type ReportEvent } from './protocol.ts';
 import type { StepOrigin } from './step.ts';
 
-/** Counted refs are below this, or between it and its double. Derived refs are above. A stored one can be a fraction. */
+/** Counted refs are below this, or between it and its double. Derived refs are above. Old ones can be fractions. */
 export const REF_BASE = 2 ** 44;
 /** A round remembers this many request IDs and timers. */
 const ROUND_SIZE = 32;

@@ -34,7 +34,7 @@ export interface HostHeartbeat extends HostIncarnation {
   readonly moves?: ShardMoves;
 }
 
-/** The release in a heartbeat, or in a reply to a service. It is 5 for 0.5.0 and earlier releases, which send no number. */
+/** The release in a heartbeat, or in a reply to a service. It is 5 for 0.5.0 and earlier, which send no number. */
 export function releaseOf({ troupe }: { readonly troupe?: number }): number {
   return typeof troupe === 'number' ? troupe : 5;
 }

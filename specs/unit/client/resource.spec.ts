@@ -310,5 +310,5 @@ test('a wait ends on time when discovery or Events get no response', async () =>
     rig.clock.until(rig.client.resource(kind).ref('web').untilGone({ withinMs: 100 }));
   await expect(wait('pods')).rejects.toThrow('Events:\n  (incomplete: no response from the cluster)');
   await expect(wait('widgets')).rejects.toThrow('timed out after 100 ms');
-  expect(rig.clock.monotonic()).toBe(4_200);
+  expect(rig.clock.monotonic()).toBe(1_200);
 });
