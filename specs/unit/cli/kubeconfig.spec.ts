@@ -214,7 +214,7 @@ test('a gateway on loopback removes lost gateways, but not one that adds itself 
       client: cluster,
       clock: { sleep } as any,
       trace: silentTrace,
-      view: { get: () => ({ record: { object } }) as any, all: () => [] },
+      view: { get: () => ({ record: { object } }) as any },
       isReachable: async ({ ip }) => ip === live!.ip,
     },
     stopping.signal,

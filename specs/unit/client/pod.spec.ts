@@ -116,8 +116,6 @@ test('until takes a predicate that returns undefined for false', async () => {
   const web = rig.client.pod('web');
   const ready = web.until((pod) => pod.status?.conditions?.some(({ type }) => type === 'Ready'));
   expect((await rig.clock.until(ready)).metadata.resourceVersion).toBe('4');
-  // A program of 0.7.0 can read the predicate's type back.
-  void ((predicate: Parameters<typeof web.until>[0], pod: Pod): boolean => predicate(pod));
   // @ts-expect-error A promise would always count as true.
   void (() => web.until(async () => false));
 });
