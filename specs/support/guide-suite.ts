@@ -55,9 +55,9 @@ export async function runGuideSuite(contextFile: string): Promise<string> {
   try {
     const suite = guideSuite()
       .replace("'troupe'", JSON.stringify(join(ROOT, 'dist/index.js')))
-      .replace('await connect({', `$& contextFile: ${JSON.stringify(contextFile)},`);
+      .replace('await connect()', `await connect(${JSON.stringify({ contextFile })})`);
     // Otherwise the suite would run on the developer's own cluster.
-    if (!suite.includes(contextFile)) throw new Error('the suite of the guide has no "await connect({"');
+    if (!suite.includes(contextFile)) throw new Error('the suite of the guide has no "await connect()"');
     writeFileSync(join(cwd, 'shop.test.js'), suite);
     const config = 'export default { test: { exclude: [], server: { deps: { external: [/dist/] } } } };';
     writeFileSync(join(cwd, 'vitest.config.mjs'), config);
