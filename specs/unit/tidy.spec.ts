@@ -268,6 +268,7 @@ const SPEC_PROGRAMS = [
   'specs/sim/support/golden-main.ts',
   'specs/sim/support/self-test-main.ts',
   'specs/support/audit/main.ts',
+  'specs/support/released-states/make-main.ts',
   'specs/support/agent-process.ts',
   'specs/support/operation-costs.ts',
   'specs/support/write-work.ts',
