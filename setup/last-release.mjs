@@ -1,6 +1,6 @@
-// `node setup/last-release.mjs [VERSION]` prints the path of a built checkout of the last release, or of VERSION. It builds
-// the release from this repository's history, with the release's own lock file, and keeps it in node_modules/.cache.
-// TROUPE_LAST_RELEASE names a built checkout to use for the last release instead.
+// `node setup/last-release.mjs` prints the path of a built checkout of the last release. It builds the release from this
+// repository's history, with the release's own lock file, and keeps it in node_modules/.cache.
+// TROUPE_LAST_RELEASE names a built checkout to use instead.
 import { cpSync, existsSync, mkdirSync, mkdtempSync, realpathSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
@@ -9,36 +9,21 @@ import { ensureModules } from './npm.mjs';
 import { print, step } from './progress.mjs';
 import { passSignals, run, SetupProblem, Stopped } from './run.mjs';
 
-/** The newest first. Each has a commit ID, because a clone may have no tags. */
-export const RELEASES = [
-  { version: '0.11.0', commit: 'eecdbb5b65a7f5e1d02f5b3c16dc3b87ee62b397' },
-  { version: '0.10.0', commit: 'b32ea27997b515e3f483fb0fa3dabba026a343e5' },
-  { version: '0.9.0', commit: '41edf5308cce47ed499c68eac008bbcc7ea168dd' },
-  { version: '0.8.0', commit: 'e2c2dd8a1650301797fe4788d9bd3b6188459265' },
-  { version: '0.7.0', commit: 'b73e366ae2b93fcac7215a98cdde740358f7fb0f' },
-  { version: '0.6.0', commit: 'cee6f2b84622635834b6245dac09e1da13b9c43c' },
-  { version: '0.5.0', commit: 'a76708ed625db7ac1991ded7e5caa35e15d387bc' },
-  { version: '0.4.0', commit: '024090aca07b7e1ba3d89d2452af2e5dce976cf1' },
-];
+/** It has a commit ID, because a clone may have no tags. */
+const LAST_RELEASE = { version: '0.11.0', commit: 'eecdbb5b65a7f5e1d02f5b3c16dc3b87ee62b397' };
 
 const BUILT_FILES = ['dist/bin/main.js', 'dist/lib/index.js', 'node_modules'];
 
 /** Resolves to the path of the built release. Callers must not change it. */
-export async function builtRelease(root, version = RELEASES[0].version) {
-  const release = RELEASES.find((one) => one.version === version);
-  if (!release)
-    throw new SetupProblem(
-      `unknown release ${version}; use ${RELEASES.map((one) => one.version).join(' or ')}`,
-    );
-  if (release === RELEASES[0] && process.env.TROUPE_LAST_RELEASE)
-    return builtCheckout(resolve(process.env.TROUPE_LAST_RELEASE));
-  const cached = join(root, 'node_modules/.cache', `troupe-${release.commit.slice(0, 8)}`);
+export async function builtRelease(root) {
+  if (process.env.TROUPE_LAST_RELEASE) return builtCheckout(resolve(process.env.TROUPE_LAST_RELEASE));
+  const cached = join(root, 'node_modules/.cache', `troupe-${LAST_RELEASE.commit.slice(0, 8)}`);
   if (existsSync(cached)) return cached;
-  await checkHistory(root, release);
+  await checkHistory(root, LAST_RELEASE);
   // Not in the cache: the compiler and the bundler treat sources under a node_modules directory as dependencies.
   const temporary = mkdtempSync(join(tmpdir(), 'troupe-release-'));
   try {
-    publish(await build(root, release, temporary), cached);
+    publish(await build(root, LAST_RELEASE, temporary), cached);
   } finally {
     rmSync(temporary, { recursive: true, force: true });
   }
@@ -59,9 +44,8 @@ async function checkHistory(root, { version, commit }) {
     ? 'this clone is shallow; run "git fetch --unshallow"'
     : 'this repository does not have that commit; fetch it';
   const cause = code === 0 ? absent : `${output.trim()}; use git and a clone with the whole history`;
-  const other = version === RELEASES[0].version ? ', or set TROUPE_LAST_RELEASE to a built checkout' : '';
   throw new SetupProblem(
-    `cannot build Troupe ${version} from commit ${commit.slice(0, 8)}: ${cause}${other}`,
+    `cannot build Troupe ${version} from commit ${commit.slice(0, 8)}: ${cause}, or set TROUPE_LAST_RELEASE to a built checkout`,
   );
 }
 
@@ -106,7 +90,9 @@ function publish(checkout, cached) {
 if (process.argv[1] && realpathSync(process.argv[1]) === import.meta.filename) {
   passSignals();
   try {
-    process.stdout.write(`${await builtRelease(join(import.meta.dirname, '..'), process.argv[2])}\n`);
+    if (process.argv.length > 2)
+      throw new SetupProblem('it builds only the last release, and takes no argument');
+    process.stdout.write(`${await builtRelease(join(import.meta.dirname, '..'))}\n`);
   } catch (error) {
     if (!(error instanceof SetupProblem || error instanceof Stopped)) throw error;
     print(error.message);

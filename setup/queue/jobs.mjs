@@ -33,7 +33,7 @@ const AREAS = {
   ),
   dashboard: named('dashboard'),
   package: named(
-    'install global package released readme tutorial actor-guides operating-guides serve-package completion frameworks site',
+    'install global package readme tutorial actor-guides operating-guides serve-package completion frameworks site',
   ),
   actors: /^specs\/(system|exclusive)\//,
   unit: /^specs\//,

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { ensurePackages } from '../debian.mjs';
 import { ensureKernel } from '../emulator/kernel.mjs';
 import { cacheImages, installPackage } from '../gate-machine.mjs';
-import { builtRelease, RELEASES } from '../last-release.mjs';
+import { builtRelease } from '../last-release.mjs';
 import { containerd2Variables, ensureNewerPrograms, ensureStableServer } from '../newer-programs.mjs';
 import { step } from '../progress.mjs';
 import { run, SetupProblem } from '../run.mjs';
@@ -36,9 +36,6 @@ export async function preparePrograms(root, jobs) {
 
 /** `shared` gets the installation that specs/support/installed-package.ts copies. */
 export async function prepareShared(root, shared) {
-  const releases = async () => {
-    for (const { version } of RELEASES) await builtRelease(root, version);
-  };
   const others = async () => {
     const done = step('preparing the package, programs and Docker', { ticking: false });
     mkdirSync(join(shared, 'installed'));
@@ -48,7 +45,7 @@ export async function prepareShared(root, shared) {
     await node(root, 'specs/support/typescript-hook.cjs', './docker/prepare-main.ts');
     done();
   };
-  const failure = (await Promise.allSettled([releases(), others()])).find(({ reason }) => reason);
+  const failure = (await Promise.allSettled([builtRelease(root), others()])).find(({ reason }) => reason);
   if (failure) throw failure.reason;
 }
 

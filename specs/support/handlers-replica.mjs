@@ -1,10 +1,10 @@
-// A replica with handlers, on the built package of a checkout. Arguments: the checkout, the NATS URL, and options of the
-// kinds. Its parent calls the actors through it. A call with `gate` waits until the parent opens that gate here.
+// A replica with handlers, on the built package of a checkout. Arguments: the checkout and the NATS URL.
+// Its parent calls the actors through it. A call with `gate` waits until the parent opens that gate here.
 import { createRequire } from 'node:module';
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-const [checkout, nats, options = '{}'] = process.argv.slice(2);
+const [checkout, nats] = process.argv.slice(2);
 const { defineHandlers, serve } = createRequire(resolve(checkout, 'package.json'))('troupe/actors');
 const [open, keys] = [new Set(), {}];
 const handlers = {
@@ -16,7 +16,7 @@ const handlers = {
     return { count: ++state.count, key, checkout };
   },
 };
-const shared = { state: { count: 0 }, handlers, ...JSON.parse(options) };
+const shared = { state: { count: 0 }, handlers };
 const kinds = {
   Plain: defineHandlers({ kind: 'Plain', ...shared, requestIds: { retention: '1h' } }),
   Retried: defineHandlers({ kind: 'Retried', ...shared, retry: { timeoutMs: 600_000 } }),

@@ -7,8 +7,7 @@ const require = createRequire(resolve(checkout, 'package.json'));
 const { actorOf, defineKind, defineLog, serve } = require('troupe/actors');
 const { assign, createMachine, sendTo } = require('xstate');
 
-// 0.4.0 has no logs.
-const log = defineLog?.();
+const log = defineLog();
 const count = assign({ views: ({ context }) => context.views + 1 });
 const Tally = defineKind({
   kind: 'Tally',
@@ -18,7 +17,7 @@ const Tally = defineKind({
 // Its text is large enough for format 5.
 const Page = defineKind({
   kind: 'Page',
-  ...(log && { log }),
+  log,
   machine: createMachine({
     context: { text: 'x'.repeat(9_000), views: 0 },
     on: {
@@ -26,7 +25,7 @@ const Page = defineKind({
         actions: [
           count,
           sendTo(actorOf(Tally, 'all'), { type: 'view' }),
-          ...(log ? [log.append(({ event }) => event.id)] : []),
+          log.append(({ event }) => event.id),
         ],
       },
     },

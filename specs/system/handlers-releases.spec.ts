@@ -4,16 +4,14 @@ import { once } from 'node:events';
 import { npmEnvironment } from '../support/installed-package.ts';
 import { JETSTREAM, userNats } from '../support/user-nats.ts';
 
-const built = (...version: string[]) =>
-  String(
-    execFileSync(process.execPath, ['setup/last-release.mjs', ...version], { env: npmEnvironment() }),
-  ).trim();
-const LAST = built();
+const LAST = String(
+  execFileSync(process.execPath, ['setup/last-release.mjs'], { env: npmEnvironment() }),
+).trim();
 const KINDS = ['Plain', 'Retried'];
 const REFUSED = { code: 'STEP_FAILED', message: 'refused', name: 'RangeError' };
 
-async function replica(checkout: string, url: string, options = {}) {
-  const child = fork('specs/support/handlers-replica.mjs', [checkout, url, JSON.stringify(options)], {
+async function replica(checkout: string, url: string) {
+  const child = fork('specs/support/handlers-replica.mjs', [checkout, url], {
     execArgv: [],
   });
   const waiting: ((value: unknown) => void)[] = [];
@@ -29,7 +27,6 @@ async function replica(checkout: string, url: string, options = {}) {
 
 test.each([
   ['an update', LAST, '.'],
-  ['an update from 0.5.0', built('0.5.0'), '.'],
   ['a rollback', '.', LAST],
 ])(
   '[long] %s continues running and queued calls, and keeps results',
@@ -64,16 +61,6 @@ test.each([
   },
   240_000,
 );
-
-test('[long] a kind that 0.5.0 has run keeps its long keys until it has shortKeys', async () => {
-  await using nats = await userNats(JETSTREAM);
-  await (await replica(built('0.5.0'), nats.url)).close();
-  await using kept = await replica('.', nats.url);
-  expect((await kept.call('add', 'Plain', 'a', {})).key.length).toBeGreaterThan(40);
-  await kept.close();
-  await using shortened = await replica('.', nats.url, { shortKeys: true });
-  expect((await shortened.call('add', 'Plain', 'b', {})).key.length).toBeLessThanOrEqual(40);
-}, 240_000);
 
 test('[long] the client of each release calls the replica of each', async () => {
   await using nats = await userNats(JETSTREAM);

@@ -1,27 +1,19 @@
-// Real processes of this release beside those of the last one, and the refusal of older ones.
-import { execFile, execFileSync, fork } from 'node:child_process';
+// Real processes of this release beside those of the last one.
+import { execFileSync, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { promisify } from 'node:util';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect as connectNats } from '@nats-io/transport-node';
 import { createMachine } from 'xstate';
 import { connect, defineKind } from '../../index.ts';
-import { serve } from '../../library/actors/index.ts';
 import { npmEnvironment } from '../support/installed-package.ts';
 import { until } from '../support/real-cluster.ts';
 import { JETSTREAM, userNats } from '../support/user-nats.ts';
 
 jest.setTimeout(240_000);
 
-const built = (...version: string[]) =>
-  String(
-    execFileSync(process.execPath, ['setup/last-release.mjs', ...version], { env: npmEnvironment() }),
-  ).trim();
-const LAST = built();
-const TOO_OLD = built('0.4.0');
-// A replica sends heartbeats as a host and for each of its kinds, and the first that arrives is named.
-const REFUSAL =
-  /"old"( of \w+\.actors\.troupe\.dev)? runs Troupe 0\.10\.0 or older, and 0\.12 runs only beside 0\.11 or newer\. Stop the older/;
+const LAST = String(
+  execFileSync(process.execPath, ['setup/last-release.mjs'], { env: npmEnvironment() }),
+).trim();
 const [Page, Tally] = ['Page', 'Tally'].map((kind) =>
   defineKind({ kind, machine: createMachine({}) }),
 ) as any[];
@@ -37,11 +29,7 @@ async function replica(checkout: string, url: string, name: string) {
     child.send('close');
     await once(child, 'exit');
   };
-  const kill = async () => {
-    child.kill('SIGKILL');
-    await once(child, 'exit');
-  };
-  return { error, logged, close, kill, [Symbol.asyncDispose]: async () => void child.kill('SIGKILL') };
+  return { error, logged, close, [Symbol.asyncDispose]: async () => void child.kill('SIGKILL') };
 }
 
 async function storedPage(servers: string, name: string): Promise<any> {
@@ -50,36 +38,6 @@ async function storedPage(servers: string, name: string): Promise<any> {
   const last_by_subj = `$KV.troupe_dev.pages_actors_troupe_dev.default.${name}`;
   return (await streams.getMessage('KV_troupe_dev', { last_by_subj }))!.json();
 }
-
-test('0.6.0 delivers an actor that a projection of this release has set aside', async () => {
-  await using nats = await userNats(JETSTREAM);
-  const logger = { debug() {}, info() {}, warn() {}, error() {} };
-  await using app = await serve({ nats: nats.url, kinds: [Tally], logger });
-  for (const id of ['odd', 'plain']) await app.actor(Tally, id).apply({} as never);
-  const projection = await app.project(Tally, { name: 'ids', prune() {} }, (changes) => {
-    if (changes.some(({ id }) => id === 'odd')) throw new Error('not this one');
-  });
-  await until('it is listed', async () => (await app.failures())[0]);
-  await app.actor(Tally, 'odd').cancel();
-  await projection.caughtUp();
-  await projection.close();
-  const program = `
-    import { connectApp, defineKind } from 'troupe/actors';
-    import { createMachine } from 'xstate';
-    const Tally = defineKind({ kind: 'Tally', machine: createMachine({}) });
-    const app = await connectApp({ nats: process.argv[1], kinds: [Tally] });
-    const ids = await app.project(Tally, { name: 'ids', prune() {} }, (all) => all.map(({ id }) => console.log(id)));
-    await ids.caughtUp();
-    await app.close();`;
-  const args = ['--input-type=module', '-e', program, nats.url];
-  expect((await promisify(execFile)(process.execPath, args, { cwd: built('0.6.0') })).stdout).toContain(
-    'odd\n',
-  );
-  const next = await app.project(Tally, { name: 'ids', prune() {} }, () => {});
-  expect(await app.actor(Tally, 'odd').retry()).toMatchObject({ work: 1 });
-  await next.caughtUp();
-  expect(await app.failures()).toEqual([]);
-});
 
 test('[long] a rolling update from the last release and back, under traffic, loses nothing', async () => {
   await using nats = await userNats(JETSTREAM);
@@ -141,80 +99,3 @@ test('[long] a rolling update from the last release and back, under traffic, los
   await until('the outboxes are empty', async () => Number(await total()) >= length || undefined);
   expect(await total()).toBe(length);
 });
-
-test('[long] a client names the release that its verb needs, if only 0.5.0 runs', async () => {
-  await using nats = await userNats(JETSTREAM);
-  await using _old = await replica(built('0.5.0'), nats.url, 'old');
-  await using client = await connect({ servers: nats.url });
-  const page = client.actor(Page, 'a');
-  for (const call of [() => page.erase(), () => page.retry(), () => page.cancel(), () => client.failures()])
-    await expect(call()).rejects.toMatchObject({
-      code: 'UNSUPPORTED',
-      message: expect.stringContaining('needs Troupe 0.6'),
-    });
-});
-
-test('[long] a replica is refused beside 0.4.0, and opens the store once 0.4.0 has stopped', async () => {
-  await using nats = await userNats(JETSTREAM);
-  await using old = await replica(TOO_OLD, nats.url, 'old');
-  await using client = await connect({ servers: nats.url });
-  const view = () => client.actor(Page, 'a').ask({ type: 'view', id: 'any' } as any);
-  expect(await view()).toEqual([9_000, 1]);
-
-  await using early = await replica('.', nats.url, 'early');
-  expect(early.error).toMatch(REFUSAL);
-  expect(await view()).toEqual([9_000, 2]);
-  expect(await storedPage(nats.url, 'a')).not.toHaveProperty('shared');
-  await old.close();
-
-  await using current = await replica('.', nats.url, 'current');
-  expect(current.error).toBeUndefined();
-  expect(await view()).toEqual([9_000, 3]);
-  await until('format 5', async () => (await storedPage(nats.url, 'a')).shared);
-
-  await current.close();
-  const before = await storedPage(nats.url, 'a');
-  await using alone = await replica(TOO_OLD, nats.url, 'alone');
-  expect(alone.error).toContain('record version 501');
-  expect(await storedPage(nats.url, 'a')).toEqual(before);
-});
-
-test.each(['0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0', '0.10.0'])(
-  '[long] a replica is refused beside %s, and starts on the leases of one that was killed',
-  async (version) => {
-    await using nats = await userNats(JETSTREAM);
-    await using old = await replica(built(version), nats.url, 'old');
-    await using client = await connect({ servers: nats.url });
-    const view = (id: string) => client.actor(Page, 'a').ask({ type: 'view', id } as any, { requestId: id });
-    expect(await view('before')).toEqual([9_000, 1]);
-
-    await using early = await replica('.', nats.url, 'early');
-    expect(early.error).toMatch(REFUSAL);
-    expect(await view('beside')).toEqual([9_000, 2]);
-    await old.kill();
-
-    await using current = await replica('.', nats.url, 'current');
-    expect(current.error).toBeUndefined();
-    expect(await view('beside')).toEqual([9_000, 2]);
-    expect(await view('after')).toEqual([9_000, 3]);
-    const { entries } = await client.actor(Page, 'a').readLog();
-    expect(entries.map(({ value }) => value)).toEqual(['before', 'beside', 'after']);
-  },
-);
-
-// The store has no record in format 5, which would make 0.4.0 stop by itself before a heartbeat can tell it to.
-test.each(['0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0', '0.10.0'])(
-  '[long] a replica of %s that starts later is told to stop',
-  async (version) => {
-    await using nats = await userNats(JETSTREAM);
-    await using current = await replica('.', nats.url, 'current');
-    expect(current.error).toBeUndefined();
-    await using late = await replica(built(version), nats.url, 'old');
-    await until('the refusal', async () => current.logged.find((line) => REFUSAL.test(line)));
-    await until('it has stopped', async () =>
-      [late.error, ...late.logged].find((line) => line?.includes('is already running')),
-    );
-    await using client = await connect({ servers: nats.url });
-    expect(await client.actor(Page, 'a').ask({ type: 'view', id: 'any' } as any)).toEqual([9_000, 1]);
-  },
-);

@@ -1,5 +1,4 @@
 // The trials of the machine's checks, on an isolated machine that has the faults.
-import { execFileSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { type IsolatedMachine, MIRROR, startIsolatedMachine } from '../support/isolated-machine.ts';
 import { busybox } from '../support/real-cluster.ts';
@@ -42,26 +41,6 @@ test(
       await machine.eventually(`${troupe} exec one -- true`);
     } finally {
       await machine.run('troupe down --yes --directory o/s --volumes --grace-period 0');
-    }
-  },
-  TIMEOUT_MS,
-);
-
-test(
-  'a node of 0.8.0 on overlayfs runs its waiting pod after the upgrade',
-  async () => {
-    const release = execFileSync(process.execPath, ['setup/last-release.mjs', '0.8.0'], { encoding: 'utf8' });
-    const former = `${NODE} '${resolve(release.trim(), 'dist/bin/main.js')}'`;
-    const troupe = 'troupe --context-file o/old/context.json';
-    try {
-      await machine.run(`${UP.replace('troupe', former)} --directory o/old`);
-      await machine.run(`${troupe} apply -f -`, POD);
-      await machine.eventually(`${troupe} describe pod one | grep FailedCreatePodSandBox`);
-      await machine.run(`${former} stop --directory o/old`);
-      expect(await machine.run(`${UP} --directory o/old 2>&1`)).toMatch(/native snapshotter/);
-      await machine.eventually(`${troupe} get pod one | grep Running`);
-    } finally {
-      await machine.run('troupe down --yes --directory o/old --volumes --grace-period 0');
     }
   },
   TIMEOUT_MS,

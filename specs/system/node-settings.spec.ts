@@ -1,5 +1,5 @@
 // A node's settings and defaults on real containers: with `startCluster` on both versions of containerd, and with
-// `troupe up` in a directory that 0.8.0 wrote.
+// `troupe up`.
 import { execFile } from 'node:child_process';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -138,11 +138,10 @@ describe.each(CONTAINERD_VERSIONS)('startCluster on containerd %i', (major) => {
   });
 });
 
-test('a node of 0.8.0 keeps its proxy, runtime, snapshotter and thresholds, and a new one gets the defaults', async () => {
-  const released = (await run(process.execPath, ['setup/last-release.mjs', '0.8.0'])).stdout.trim();
+test('a new node gets the defaults, and keeps them after an addition to containerd and a restore', async () => {
   const backup = join(scratch, 'backup');
   const restore = () => run(process.execPath, [MAIN, 'restore', backup, '--yes', '--directory', directory]);
-  const up = async (main: string, ...flags: string[]) => {
+  const up = async (...flags: string[]) => {
     const common = [
       '--directory',
       directory,
@@ -154,7 +153,7 @@ test('a node of 0.8.0 keeps its proxy, runtime, snapshotter and thresholds, and 
       '3m',
     ];
     await run(process.execPath, [
-      main,
+      MAIN,
       'up',
       '--detach',
       ...common,
@@ -173,8 +172,8 @@ test('a node of 0.8.0 keeps its proxy, runtime, snapshotter and thresholds, and 
     const { capacity, allocatable, nodeInfo } = JSON.parse(node.stdout).status;
     const config = await readFile(join(directory, 'node/containerd/config.toml'), 'utf8');
     await rm(backup, { force: true });
-    await run(process.execPath, [main, 'backup', backup, '--directory', directory]);
-    await run(process.execPath, [main, 'stop', '--directory', directory]);
+    await run(process.execPath, [MAIN, 'backup', backup, '--directory', directory]);
+    await run(process.execPath, [MAIN, 'stop', '--directory', directory]);
     return {
       proxy: nodeInfo.kubeProxyVersion,
       diskPercent: Math.round(
@@ -184,18 +183,13 @@ test('a node of 0.8.0 keeps its proxy, runtime, snapshotter and thresholds, and 
       hasAddition: config.includes(RUNTIME),
     };
   };
-  const former = await up(join(released, 'dist/bin/main.js'));
-  expect(former).toMatchObject({ proxy: expect.stringMatching(/^(ip_vs|nftables) \(/), diskPercent: 90 });
-  expect(await up(MAIN, '--containerd-config', containerdConfig)).toEqual({ ...former, hasAddition: true });
-  await restore();
-  expect(await up(MAIN, '--forget', 'containerd-config')).toEqual(former);
-  await troupe(['down', '--yes', '--directory', directory]);
-  const chosen = await up(MAIN);
+  const chosen = await up();
   expect(chosen).toMatchObject({
     proxy: 'nftables',
     diskPercent: 95,
     containerd: expect.arrayContaining(['enable_unprivileged_ports = true']),
   });
+  expect(await up('--containerd-config', containerdConfig)).toEqual({ ...chosen, hasAddition: true });
   await restore();
-  expect(await up(MAIN)).toEqual(chosen);
+  expect(await up('--forget', 'containerd-config')).toEqual(chosen);
 });

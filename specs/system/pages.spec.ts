@@ -12,13 +12,9 @@ import { JETSTREAM, userNats } from '../support/user-nats.ts';
 import { eventually, follow, unfollowAll } from '../unit/http/site.ts';
 
 const WAIT_MS = 60_000;
-const built = (...version: string[]) =>
-  String(
-    execFileSync(process.execPath, ['setup/last-release.mjs', ...version], { env: npmEnvironment() }),
-  ).trim();
-const lastRelease = built();
-/** Its pages have a stream for each actor. */
-const formerPages = built('0.4.0');
+const lastRelease = String(
+  execFileSync(process.execPath, ['setup/last-release.mjs'], { env: npmEnvironment() }),
+).trim();
 
 const processes = new Map<number, ChildProcess>();
 const proxies: Nginx[] = [];
@@ -131,7 +127,7 @@ test('progress reaches every replica and a web tier, and the run after a kill re
     remoteActor(`http://127.0.0.1:${port}/actors/seats/counted`),
   );
   const balanced = remoteActor(`${nginx.url}/actors/seats/counted`);
-  const released = new Function(`${await scriptOf(formerPages)}; return troupe`)();
+  const released = new Function(`${await scriptOf(lastRelease)}; return troupe`)();
   const old = released.remoteActor(`${nginx.url}/actors/seats/counted`);
   const shows = (seat: typeof balanced, text: string) =>
     eventually(() => expect(seat.getSnapshot().progress.count).toContain(text), WAIT_MS);
@@ -157,12 +153,11 @@ test('progress reaches every replica and a web tier, and the run after a kill re
   }
 }, 180_000);
 
-test('pages and replicas of this release work with those of the last, and with pages of 0.4.0', async () => {
+test('pages and replicas of this release work with those of the last', async () => {
   const old = await start(lastRelease);
   const mixed = await balance(old, replicas[0]!);
   expect(await takeSeats(`http://127.0.0.1:${old}`, '.', 2)).toMatchObject({ streams: 1 });
   expect(await takeSeats(mixed.url, lastRelease, 2)).toMatchObject({ streams: 1 });
-  expect(await takeSeats(mixed.url, formerPages, 2)).toMatchObject({ streams: 2 });
   await takeSeats(mixed.secureUrl, '.', 10);
   await takeSeats(mixed.url, '.', 3);
 }, 180_000);

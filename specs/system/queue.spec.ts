@@ -38,7 +38,7 @@ beforeEach(async () => {
     '.gitignore': 'out\ndist\n.cache\n.troupe-lock\n',
     'out/notes/runs': '',
     'setup/queue/costs.json': '{}',
-    'setup/last-release.mjs': 'export const RELEASES = []; export const builtRelease = () => {};',
+    'setup/last-release.mjs': 'export const builtRelease = () => {};',
     'setup/gate-machine.mjs':
       'export const [installPackage, cacheImages, runOnGateMachine] = [Date, Date, Date];',
     'setup/conda.mjs': '',

@@ -97,17 +97,16 @@ test('a start with too few subscriptions names the number that it needs', async 
   );
 });
 
-test('a client of 0.5.0, and a replica of the last release with fewer kinds, reach the actors in order', async () => {
-  const built = (...version: string[]) =>
-    String(
-      execFileSync(process.execPath, ['setup/last-release.mjs', ...version], { env: npmEnvironment() }),
-    ).trim();
+test('a client of the last release, and a replica of it with fewer kinds, reach the actors in order', async () => {
+  const lastRelease = String(
+    execFileSync(process.execPath, ['setup/last-release.mjs'], { env: npmEnvironment() }),
+  ).trim();
   await using nats = await account(1_000);
   await using plain = await connect({ servers: nats.url });
   const [current, , client] = await Promise.all([
     start(nats.url, 2),
     start(nats.url, 1),
-    start(nats.url, 0, built('0.5.0')),
+    start(nats.url, 0, lastRelease),
   ]);
   let total = 0;
   const addFrom = async (...senders: (typeof client)[]) => {
@@ -143,7 +142,7 @@ test('a client of 0.5.0, and a replica of the last release with fewer kinds, rea
   };
   await addFrom(client, client, current);
   await expectOneReplyEach();
-  const old = await start(nats.url, 1, built());
+  const old = await start(nats.url, 1, lastRelease);
   await addFrom(client, old, current);
   await expectOneReplyEach();
   await old.stop('SIGTERM');

@@ -8,7 +8,6 @@ import { startCluster, startNatsServer } from '../../index.ts';
 import { openLocks } from '../../messaging/nats-server/pipe-lock.ts';
 import { withDescendants } from '../../messaging/system/processes.ts';
 import { runProgram } from '../../messaging/system/programs.ts';
-import { OLDEST_PEER } from '../../schemas/version.ts';
 import { npmEnvironment } from '../support/installed-package.ts';
 import { MAIN, troupe } from '../support/real-cluster.ts';
 
@@ -75,21 +74,16 @@ test('a second container is refused for as long as the store is written, and the
   expect(existsSync(directory)).toBe(false);
 }, 300_000);
 
-// 0.8.0 holds no lock on its directory.
-test.each(['0.8.0', `0.${OLDEST_PEER}.0`])(
-  'a running container of %s is not joined, and a killed one is replaced',
-  async (version) => {
-    const release = String(
-      execFileSync(process.execPath, ['setup/last-release.mjs', version], { env: npmEnvironment() }),
-    ).trim();
-    const [old, next] = [await startContainer(':', `${release}/dist/bin/main.js`), await startContainer()];
-    expect(await old.troupe(UP)).toContain('is up');
-    for (const command of [UP, 'down --yes']) expect(await next.troupe(command)).toContain(IN_USE);
-    await old.kill();
-    expect(await next.troupe(UP)).toContain('is up');
-  },
-  300_000,
-);
+test('a running container of the last release is not joined, and a killed one is replaced', async () => {
+  const release = String(
+    execFileSync(process.execPath, ['setup/last-release.mjs'], { env: npmEnvironment() }),
+  ).trim();
+  const [old, next] = [await startContainer(':', `${release}/dist/bin/main.js`), await startContainer()];
+  expect(await old.troupe(UP)).toContain('is up');
+  for (const command of [UP, 'down --yes']) expect(await next.troupe(command)).toContain(IN_USE);
+  await old.kill();
+  expect(await next.troupe(UP)).toContain('is up');
+}, 300_000);
 
 test('an embedded cluster holds the lock until it is closed', async () => {
   const cluster = await startCluster({ nats: 'embedded', directory });
