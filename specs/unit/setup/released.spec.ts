@@ -50,10 +50,10 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(cwd, { recursive: true, force: true }));
 
-/** Runs `body` with the exports of a file of setup/released as `it`. */
+/** Runs `body` with the exports of a file of setup/last-release as `it`. */
 function evaluate(file: string, body: string) {
-  const program = `import * as it from '${ROOT}/setup/released/${file}.mjs';
-    import { Declarations } from '${ROOT}/setup/released/declarations.mjs';
+  const program = `import * as it from '${ROOT}/setup/last-release/${file}.mjs';
+    import { Declarations } from '${ROOT}/setup/last-release/declarations.mjs';
     const release = process.cwd() + '/release', declarations = new Declarations(release);
     console.log(JSON.stringify(await (async () => { ${body} })()));`;
   return JSON.parse(
