@@ -30,7 +30,7 @@ const NAMED_IMPORT = /^(?:import|export) (?<type>type )?\{(?<names>[^}]*)\} from
 const READABLE = { minifyWhitespace: false, lineLimit: 0 };
 
 /** Dependencies that an in-memory cluster may never use. */
-const DEFERRED_PACKAGES = ['@grpc/', '@nats-io/', 'croner', 'dns-packet', 'ipaddr.js', 'yaml'];
+const DEFERRED_PACKAGES = ['@grpc/', '@nats-io/', 'croner', 'dns-packet', 'ipaddr.js', 'smol-toml', 'yaml'];
 
 /**
  * Node.js 20 has the symbols of `using` only in its main context, and Jest 29 runs tests in another.

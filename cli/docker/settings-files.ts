@@ -7,7 +7,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, isAbsolute, resolve } from 'node:path';
 import { logWarnings, type Progress } from '../../daemon/reporting.ts';
 import { readSettingsFile } from '../../drivers/runtime/containerd/registries-file.ts';
-import { stringOf, tomlEntries } from '../../drivers/runtime/containerd/toml-entries.ts';
+import { stringOf, tomlEntries } from '../../drivers/runtime/containerd/toml-keys.ts';
 import { orElse } from '../../schemas/errors.ts';
 import { isPlainObject, sameJson } from '../../schemas/json.ts';
 import { parseDocuments } from '../../schemas/manifest.ts';
@@ -106,8 +106,10 @@ const REWRITERS: Readonly<Record<string, (file: string, copy: Copy) => string | 
     const entries = orElse([], () => tomlEntries(text, file));
     for (const { path, value } of entries) {
       const named = stringOf(value) ?? '';
-      if (CONTAINERD_FILE_KEY.test(path.at(-1)!) && isAbsolute(named))
-        text = text.replaceAll(value, () => JSON.stringify(copy(named)));
+      if (!CONTAINERD_FILE_KEY.test(path.at(-1)!) || !isAbsolute(named)) continue;
+      // An edit keeps the line numbers that errors name.
+      for (const written of [JSON.stringify(named), `'''${named}'''`, `'${named}'`])
+        text = text.replaceAll(written, () => JSON.stringify(copy(named)));
     }
     return entries.length > 0 ? text : undefined;
   },

@@ -8,7 +8,7 @@ import {
 } from '../../drivers/computer/node-defaults.ts';
 import { readConfigAdditions } from '../../drivers/runtime/containerd/config-additions.ts';
 import { CRI } from '../../drivers/runtime/containerd/containerd-config.ts';
-import { dottedKey, stringOf } from '../../drivers/runtime/containerd/toml-entries.ts';
+import { dottedKey, stringOf } from '../../drivers/runtime/containerd/toml-keys.ts';
 import { earlierNodeDefaults } from '../../migrations/state-directory/node-defaults.ts';
 import { orElse } from '../../schemas/errors.ts';
 import { statePaths } from '../state/state-directory.ts';

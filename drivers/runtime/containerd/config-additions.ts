@@ -3,10 +3,11 @@
 import { TroupeError } from '../../../schemas/errors.ts';
 import { CRI } from './containerd-config.ts';
 import { readSettingsFile } from './registries-file.ts';
-import { dottedKey, type TomlEntry, tomlEntries } from './toml-entries.ts';
+import { dottedKey, lineOfKey, type TomlEntry, tomlEntries } from './toml-keys.ts';
 
 export interface ConfigAdditions {
   readonly file: string;
+  readonly text: string;
   readonly entries: readonly TomlEntry[];
 }
 
@@ -32,25 +33,28 @@ const REFUSED: readonly (readonly [key: string, reason: string])[] = [
 
 /** Errors: `SETUP`, `BAD_REQUEST`. */
 export function readConfigAdditions(file: string): ConfigAdditions {
-  const entries = tomlEntries(readSettingsFile(file), file);
-  const seen = new Set<string>();
+  const text = readSettingsFile(file);
+  const entries = tomlEntries(text, file);
   for (const entry of entries) {
-    const key = dottedKey(entry.path);
-    const problem = seen.has(key) ? 'is set twice' : problemOf(key, entry);
-    if (problem) throw additionError(file, entry, problem);
-    seen.add(key);
+    const problem = problemOf(entry);
+    if (problem) throw additionError({ file, text, entries }, entry, problem);
   }
-  return { file, entries: entries.filter(({ path }) => dottedKey(path) !== 'version') };
+  return { file, text, entries: entries.filter(({ path }) => dottedKey(path) !== 'version') };
 }
 
-function problemOf(key: string, { path, value, isInArray }: TomlEntry): string | undefined {
-  if (isInArray) return 'is in an array of tables: write that as NAME = [{ KEY = VALUE }]';
-  if (key === 'version' && value !== '2') return 'must be 2, which containerd 1.6 to 2.x read';
-  if (/^systemd_?cgroup$/i.test(path.at(-1)!) && value === 'true')
+function problemOf({ path, value }: TomlEntry): string | undefined {
+  const key = dottedKey(path);
+  if (key === 'version' && value !== 2n) return 'must be 2, which containerd 1.6 to 2.x read';
+  if (/^systemd_?cgroup$/i.test(path.at(-1)!) && value === true)
     return 'must be false, because the private containerd uses the cgroupfs driver';
   return REFUSED.find(([refused]) => `${key}.`.startsWith(`${refused}.`))?.[1];
 }
 
-export function additionError(file: string, { path, line }: TomlEntry, reason: string): TroupeError {
-  return new TroupeError('SETUP', `${file}:${line}: ${dottedKey(path)} ${reason}`);
+export function additionError(
+  { file, text }: ConfigAdditions,
+  { path }: TomlEntry,
+  reason: string,
+): TroupeError {
+  const key = dottedKey(path);
+  return new TroupeError('SETUP', `${file}:${lineOfKey(text, key)}: ${key} ${reason}`);
 }

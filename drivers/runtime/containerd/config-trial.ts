@@ -8,7 +8,7 @@ import { labelErrors } from '../../../schemas/names.ts';
 import { additionError, type ConfigAdditions } from './config-additions.ts';
 import { CRI } from './containerd-config.ts';
 import type { Programs } from './oci-runtimes.ts';
-import { dottedKey, stringOf, type TomlEntry, tomlEntries, tomlText } from './toml-entries.ts';
+import { dottedKey, stringOf, type TomlEntry, tomlEntries, tomlText } from './toml-keys.ts';
 
 const RUNTIMES = `${CRI}.containerd.runtimes`;
 const RUNC_SHIM = 'io.containerd.runc.v2';
@@ -17,15 +17,13 @@ const RUNC_OPTIONS =
   /^(BinaryName|Criu(Image|Work)?Path|Io[GU]id|NoNewKeyring|NoPivotRoot|Root|ShimCgroup|SystemdCgroup|TaskApi\w+)$/i;
 
 /** Errors: `SETUP`, which names the line. */
-export async function tryConfigAdditions(
-  { file, entries }: ConfigAdditions,
-  programs: Programs,
-): Promise<void> {
+export async function tryConfigAdditions(additions: ConfigAdditions, programs: Programs): Promise<void> {
+  const { entries } = additions;
   const result = await dump(entries, programs);
   if (result.exitCode !== 0) {
     const reason = result.stderr.trim().split('\n').at(-1);
     const refused = await firstRefused(entries, programs);
-    if (refused) throw additionError(file, refused, `is refused by ${reason}`);
+    if (refused) throw additionError(additions, refused, `is refused by ${reason}`);
     return;
   }
   const known = keysOf(result);
@@ -35,12 +33,12 @@ export async function tryConfigAdditions(
   for (const entry of entries) {
     const { path, value } = entry;
     // Generated files have empty values for keys that later versions have dropped.
-    const isKnown = known.has(comparable(entry)) || stringOf(value) === '';
+    const isKnown = known.has(comparable(entry)) || value === '';
     const problem =
       isKnown && (path[0] !== 'plugins' || plugins.has(path[1]))
         ? await runtimeProblem(entry, entries, programs)
         : 'is not a setting of the installed containerd';
-    if (problem) throw additionError(file, entry, problem);
+    if (problem) throw additionError(additions, entry, problem);
   }
 }
 
@@ -81,16 +79,12 @@ async function firstRefused(
   return entries[refused - 1];
 }
 
-/** An array of tables is one key in the additions. */
 function keysOf({ stdout }: ProgramResult): Set<string> {
-  const entries = tomlEntries(stdout, 'containerd');
-  return new Set(
-    entries.map(({ path, isInArray }) => comparable({ path: isInArray ? path.slice(0, -1) : path })),
-  );
+  return new Set(tomlEntries(stdout, 'containerd').map(comparable));
 }
 
 /** containerd 2 divides the table of CRI among three plugins, and renames one key. */
-function comparable({ path }: Pick<TomlEntry, 'path'>): string {
+function comparable({ path }: TomlEntry): string {
   return dottedKey(path)
     .replace(/^plugins\."io\.containerd\.cri\.v1\.(runtime|images)"/, CRI)
     .replace(/"\.containerd\.(snapshotter|disable_snapshot_annotations|discard_unpacked_layers)$/, '".$1')
@@ -104,7 +98,7 @@ async function runtimeProblem(
 ): Promise<string | undefined> {
   const text = stringOf(value) ?? '';
   const settingOf = (name: string, key: string) =>
-    stringOf(entries.find((one) => dottedKey(one.path) === `${RUNTIMES}.${name}.${key}`)?.value ?? '');
+    stringOf(entries.find((one) => dottedKey(one.path) === `${RUNTIMES}.${name}.${key}`)?.value);
   const typeOf = async (name: string) =>
     settingOf(name, 'runtime_type') ??
     (/^(crun|runc)$/.test(name) && (await programs.program(name)) && RUNC_SHIM);

@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto';
 import path from 'node:path';
 import { hostsOfRegistry, NO_REGISTRIES, type Registries } from './registries-file.ts';
-import { type TomlEntry, tomlEntries, tomlText } from './toml-entries.ts';
+import { type TomlEntry, tomlEntries, tomlText } from './toml-keys.ts';
 
 export const DEFAULT_SANDBOX_IMAGE = 'registry.k8s.io/pause:3.6';
 
