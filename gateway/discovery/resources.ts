@@ -41,6 +41,8 @@ const STREAM = ['create', 'get'];
 
 /** The subresources other than `status` and `scale`, by resource. */
 const SUBRESOURCES: Readonly<Record<string, Readonly<Record<string, Subresource>>>> = {
+  // COMPAT(0.11.0): its discovery lists this route, although the kind has no status.
+  volumesnapshotclasses: { status: { kind: 'VolumeSnapshotClass', verbs: ['get'] } },
   certificatesigningrequests: {
     approval: { kind: 'CertificateSigningRequest', verbs: ['get', 'patch', 'update'] },
   },

@@ -28,6 +28,9 @@ export function handleSubresource(
   const resource = `${id.plural}/${subresource}`;
   if (id.plural === 'pods' && POD_SPEC_SUBRESOURCES.includes(subresource))
     return handlePodSubresource(client, request, target);
+  // COMPAT(0.11.0): its discovery lists this route, although the kind has no status.
+  if (resource === 'volumesnapshotclasses/status' && method === 'GET')
+    return getObject(client, request, target);
   // A status request returns the whole object, so without this check a rule for `*/status` would expose Secrets.
   if (subresource === 'status' && !hasStatusSubresource(target.kind)) throw resourceNotFound();
   if (subresource === 'scale' && !target.kind.scale && !isCustomPlural(id.plural)) throw resourceNotFound();
