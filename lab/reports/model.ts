@@ -1,12 +1,12 @@
 // The report of every test tool. A tool describes what ran, what it found and what it could not test. The verdict, the
 // exit code, the text, the HTML page and the JUnit file are all derived from that.
-import type { VNode } from 'preact';
 
 /** A part of the HTML page that only one tool has, such as a timeline. It is drawn only if a page is written. */
 export type Figure = () => Drawing | Promise<Drawing>;
 
 export interface Drawing {
-  readonly view: VNode | null;
+  /** A node of Preact. The public types reach this one, and users do not have that package. */
+  readonly view: object | null;
   readonly css?: string;
 }
 
