@@ -4,7 +4,7 @@ import type { Mixed } from 'io-ts';
 import type { AnyEventObject } from 'xstate';
 import { isStandardSchema, parseOrThrow } from '../../../schemas/custom/standard-schema.ts';
 import { plainJson, withValues } from '../../../schemas/custom/tagged-values.ts';
-import { orElse } from '../../../schemas/errors.ts';
+import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import { isOrdinary } from '../../../schemas/json.ts';
 import { decodeOrThrow } from '../../../schemas/or-throw.ts';
 import { isPresenceEvent } from '../../machines/index.ts';
@@ -59,9 +59,17 @@ function withoutTime({ at: _sent, ...event }: AnyEventObject): AnyEventObject {
   return event;
 }
 
-function codecOf({ kind, events }: Options): Decode {
-  const what = `an event for ${/^[AEIOU]/.test(kind) ? 'an' : 'a'} ${kind}`;
+function codecOf({ kind, spec, events }: Options): Decode {
+  const named = `${/^[AEIOU]/.test(kind) ? 'an' : 'a'} ${kind}`;
+  const what = `an event for ${named}`;
   if (isStandardSchema(events)) return (value) => parseOrThrow(events, value, what) as AnyEventObject;
   if (events) return (value) => decodeOrThrow(events as Mixed, value, what);
-  return (value) => value as AnyEventObject;
+  if (!spec || isStandardSchema(spec)) return (value) => value as AnyEventObject;
+  // COMPAT(0.11.0): its manual has such a kind, which relies on clients being unable to send its effects' results.
+  return () => {
+    throw new TroupeError(
+      'BAD_REQUEST',
+      `${named} accepts only the verbs of the API: its kind has no \`events\``,
+    );
+  };
 }

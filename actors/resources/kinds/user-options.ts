@@ -156,7 +156,7 @@ export interface UserKindOptions<
   readonly spec?: Spec;
   /**
    * This schema validates the events that clients and other actors send. It need not list the results of effects. By
-   * default any event is accepted.
+   * default any event is accepted, except that a kind whose `spec` is an io-ts codec accepts none.
    */
   // biome-ignore lint/suspicious/noExplicitAny: `Event` is inferred from the encoded type, whatever the decoded one is.
   readonly events?: t.Type<any, Event, unknown> | StandardSchema<Event, unknown>;

@@ -38,6 +38,18 @@ test('with a spec, `at` is the time of the step unless the event declares it', a
   expect(await times({}, ['bid'])).toEqual([1]);
 });
 
+test('a client cannot send the result of an effect to a kind with an io-ts spec and no events', async () => {
+  const machine = createMachine({
+    initial: 'charging',
+    states: { charging: { on: { charged: 'paid' } }, paid: {} },
+  });
+  const kind = await MachineHost.of(machine, { spec });
+  await expect(kind.send({ type: 'charged' })).rejects.toThrow('its kind has no `events`');
+  expect((await kind.status()).phase).toBe('charging');
+});
+
+const anyEvent = t.type({ type: t.string });
+
 describe.each([
   ['io-ts', spec],
   ['a Standard Schema', anything],
@@ -49,9 +61,9 @@ describe.each([
   test.each([
     ['NaN', Number.NaN],
     ['a Money', new Money()],
-  ])('any event is accepted, and %s in the context fails the step', async (what, value) => {
+  ])('%s in the context fails the step', async (what, value) => {
     const on = { set: { actions: assign({ value: () => value }) } };
-    const kind = await MachineHost.of(createMachine({ context: {}, on }), { spec, status });
+    const kind = await MachineHost.of(createMachine({ context: {}, on }), { spec, events: anyEvent, status });
     await expect(kind.send({ type: 'set' })).rejects.toMatchObject({
       code: 'STEP_FAILED',
       message: expect.stringContaining(`context.value is ${what}`),
@@ -68,7 +80,7 @@ describe.each([
       ['instead', 1],
     ])('fires as in xstate after %s', async (type, ticks) => {
       const machine = createMachine({ context: { ticks: 0 }, entry: later, on } as any);
-      const kind = await MachineHost.of(machine, { spec, status });
+      const kind = await MachineHost.of(machine, { spec, events: anyEvent, status });
       await kind.send({ type });
       await kind.host.clock.advance(2_000);
       expect((await kind.status()).ticks).toBe(ticks);
