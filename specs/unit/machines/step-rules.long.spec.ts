@@ -130,7 +130,7 @@ describe('an entry effect that takes 1.2 s, and is retried after 1 s', () => {
     expect([await phaseAfter(1_300), signals.length]).toEqual(['shipped', 2]);
   });
 
-  test.each([{}, { spec }])('is aborted by the retry', async (options) => {
+  test.each([{}, { spec, events: anyEvent }])('is aborted by the retry', async (options) => {
     const { signals, phaseAfter } = await ship(direct, options);
     expect([await phaseAfter(1_000), signals.map(({ aborted }) => aborted)]).toEqual([
       'shipping',
