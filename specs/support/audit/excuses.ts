@@ -7,7 +7,7 @@ export const EXCUSES: Record<string, string[]> = {
     ...ofKinds('group version plural shortNames categories columns'),
     ...of('troupe/actors', 'ERRORS TroupeError idOf'),
     ...of('actor', 'id path summary'),
-    ...of('effect', 'fence note object recordEvent uid'),
+    ...of('effect', 'fence object recordEvent uid'),
     'scope.attempt',
     ...of('troupe/actors', 'stepTime'),
   ],
