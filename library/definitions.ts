@@ -2,6 +2,7 @@
 // checks those of the built-in kinds, and the kernel those of a user's kind.
 import type { AnyStateMachine } from 'xstate';
 import * as kernel from '../actors/resources/index.ts';
+import { isPlainObject } from '../schemas/json.ts';
 import {
   anyObject,
   arrayOf,
@@ -10,6 +11,7 @@ import {
   hidden,
   mandatory,
   mapOf,
+  must,
   ofType,
   type Rule,
   withMethods,
@@ -20,6 +22,10 @@ type SchemaOptions = kernel.KindOptions<AnyStateMachine>;
 const callback = ofType('function');
 const unlisted = <Name extends string>(...names: Name[]) =>
   Object.fromEntries(names.map((name) => [name, hidden])) as Record<Name, Rule>;
+const hasAny =
+  (...hooks: string[]) =>
+  (value: unknown): boolean =>
+    isPlainObject(value) && hooks.some((hook) => hook in value);
 
 const SHARED = {
   machine: mandatory(withMethods('transition', 'getInitialSnapshot')),
@@ -34,8 +40,16 @@ const SHARED = {
     clientFields: arrayOf(ofType('string')),
     ownConditions: arrayOf(ofType('string')),
   }),
-  admission: ofType('object'),
-  subresources: anyObject,
+  admission: must('an object with mutate, validate or reserve, or an array of them', (given) =>
+    [given].flat().every(hasAny('mutate', 'validate', 'reserve')),
+  ),
+  subresources: must(
+    'an object of items with update or perform',
+    (given) =>
+      isPlainObject(given) &&
+      !(Symbol.iterator in given) &&
+      Object.values(given).every(hasAny('update', 'perform')),
+  ),
   beforeRequest: callback,
   checkStep: callback,
   upgrades: kernel.KIND_OPTIONS.fields.upgrades,

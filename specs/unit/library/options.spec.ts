@@ -24,6 +24,26 @@ test('defineActor knows the options of every built-in kind', () => {
   for (const one of DEFINITIONS) expect(troupe.defineActor({ ...one }).kind).toBe(one.kind);
 });
 
+test.each([
+  {},
+  { admission: {} },
+  { admission: { validate() {} }, subresources: { resize: { update() {} } } },
+])("defineActor takes the hooks of a user's kind (%#)", (options) => {
+  const kind = troupe.defineKind({ kind: 'Lamp', machine, ...options } as any);
+  expect(troupe.defineActor({ ...kind }).kind).toBe(kind.kind);
+});
+
+test.each<[object, string]>([
+  [{ admission: { admit: async () => ({}), fields: [] } }, 'admission must be'],
+  [{ admission: [{ validate() {} }, { check() {} }] }, 'admission must be'],
+  [{ subresources: new Map([['resize', { update() {} }]]) }, 'subresources must be'],
+  [{ subresources: { resize() {} } }, 'subresources must be'],
+])('a low-level definition refuses hooks that would never run (%#)', (options, text) => {
+  const [one] = DEFINITIONS;
+  expect(() => troupe.defineActor({ ...one!, ...options })).toThrow(text);
+  expect(() => troupe.defineKind({ schema: one!.kind, machine: one!.machine, ...options })).toThrow(text);
+});
+
 test.each<[object, string]>([
   [{ timeout: 1 }, 'unknown option "timeout"'],
   [{ timeoutMs: 0 }, 'timeoutMs must be from 1'],
