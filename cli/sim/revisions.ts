@@ -4,8 +4,8 @@ import { existsSync, statSync } from 'node:fs';
 import { cp, mkdtemp, realpath, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
-import { skippedPath } from '../../lab/check/gaps.ts';
 import type { InputOptions, Source } from '../../lab/check/input.ts';
+import { skippedText } from '../../lab/check/input.ts';
 import { runTool } from '../../lab/registry/tool.ts';
 import { UsageError } from '../errors.ts';
 import type { Io } from '../io.ts';
@@ -99,7 +99,7 @@ export class Revisions implements AsyncDisposable {
       const [unread] = skipped[paths.indexOf(path)]!;
       const all = await read(path, recursive).catch((error: Error) => {
         if (!place.revision && !unread) throw error;
-        const hint = unread ? `\n${skippedPath(unread).message}` : '';
+        const hint = unread ? `\n${skippedText(unread)}` : '';
         throw new UsageError((place.revision ? rename(error.message) : error.message) + hint);
       });
       if (!place.revision) return all;

@@ -6,6 +6,7 @@ import { labelOf } from '../engine/objects.ts';
 import type { Problem } from '../reports/model.ts';
 import type { ImageBehavior } from '../scenarios/scenario.ts';
 import { containerFields, type Workload } from './application.ts';
+import { skippedText } from './input.ts';
 import { valueAt } from './patch.ts';
 import { behaviorFor } from './trial.ts';
 
@@ -16,10 +17,7 @@ function gap(type: string, subjects: readonly string[], message: string): Proble
   return { type, name: [type, ...subjects].join(':'), message };
 }
 
-export function skippedPath(path: string): Problem {
-  const advice = /\.(ya?ml|json)$/i.test(path) ? 'write its extension in lower case' : 'add -R';
-  return gap('skipped', [path], `${path} has manifests that were not read: ${advice}, or pass it as a path`);
-}
+export const skippedPath = (path: string): Problem => gap('skipped', [path], skippedText(path));
 
 export const notStarted = (label: string): Problem =>
   gap(

@@ -12,7 +12,6 @@ import { labelOf } from '../engine/objects.ts';
 import type { Release } from './application.ts';
 import { keysOf } from './created-stubs.ts';
 import type { Edit } from './findings.ts';
-import { skippedPath } from './gaps.ts';
 import { withEdits, withField, withFieldEdits } from './patch.ts';
 import { changedKeys, counterpart, inNextVersion, uniqueOf, valuesOf } from './release.ts';
 import { stubsFor } from './stubs.ts';
@@ -115,7 +114,7 @@ function inputOf(options: InputOptions, parsed: Parsed, old?: Parsed): CheckInpu
     asCreated,
   );
   if (own.length === 0) {
-    const hint = options.skipped?.[0] ? `\n${skippedPath(options.skipped[0]).message}` : '';
+    const hint = options.skipped?.[0] ? `\n${skippedText(options.skipped[0])}` : '';
     throw new UsageError(`no objects to check in ${options.paths.join(', ')}${hint}`);
   }
   const stubs = stubsFor(own);
@@ -319,4 +318,9 @@ export function withNamespace({ value }: Manifest, fallback = 'default'): KubeOb
   const { namespace, ...metadata } = object.metadata;
   if (BUILT_IN.of(object)?.namespaced === false) return { ...object, metadata };
   return { ...object, metadata: { ...metadata, namespace: namespace || fallback } };
+}
+
+export function skippedText(path: string): string {
+  const advice = /\.(ya?ml|json)$/i.test(path) ? 'write its extension in lower case' : 'add -R';
+  return `${path} has manifests that were not read: ${advice}, or pass it as a path`;
 }

@@ -12,9 +12,9 @@ import type { Problem } from '../reports/model.ts';
 import { type OperatorEvidence, operatorReport, type RepeatLine } from '../reports/operator-report.ts';
 import { caseOf } from '../reports/program-runs.ts';
 import { type Outcome, passedResult } from '../reports/test-error.ts';
-import { type Judgement, judge, judgementOf } from '../reports/verdict.ts';
+import { judge, judgementOf } from '../reports/verdict.ts';
 import { operatorAccount } from './account.ts';
-import { Expectation, type OperatorDifference } from './expectation.ts';
+import { Expectation } from './expectation.ts';
 import {
   type OperatorFault,
   parseFault,
@@ -26,32 +26,8 @@ import {
 } from './faults.ts';
 import { checkWrites, gapOf, unreadObjects, unseenSteps } from './gaps.ts';
 import { type OperatorTestOptions, type Settings, settingsOf } from './options.ts';
+import type { OperatorReport, OperatorRunResult } from './result.ts';
 import { type Checkpoint, OperatorRun, objectsOf, type Reference } from './run.ts';
-
-export interface OperatorRunResult {
-  readonly fault: Pick<OperatorFault, 'id' | 'type' | 'description'>;
-  /** `not-reached`: the request or event of the fault did not occur. `timed-out`: the operator was never idle. */
-  readonly outcome: 'passed' | 'failed' | 'not-reached' | 'timed-out';
-  /** The last step that ran: 0 for the start, then the steps from 1. */
-  readonly step: number;
-  readonly differences: readonly OperatorDifference[];
-  /** How often the operator exited by itself. */
-  readonly exits: number;
-  /** What RBAC denied it. Absent if nothing. */
-  readonly denials?: readonly string[];
-}
-
-export interface OperatorReport extends Judgement {
-  readonly seed: number;
-  /** The ServiceAccount whose permissions the operator had under faults. Absent: an administrator's. */
-  readonly serviceAccount?: string;
-  readonly runs: readonly OperatorRunResult[];
-  /** The first exit of the operator that no fault caused. */
-  readonly unexpectedExit?: UnexpectedExit;
-  /** The fields whose values were not compared, because they differ between undisturbed runs. */
-  readonly varyingFields: readonly string[];
-  readonly warnings: readonly string[];
-}
 
 /** What the runs of one test share. */
 interface Test {

@@ -1,6 +1,6 @@
 // Describes the test of an operator as a report.
 import { differenceText } from '../operator/expectation.ts';
-import type { OperatorReport, OperatorRunResult } from '../operator/test-operator.ts';
+import type { OperatorReport, OperatorRunResult } from '../operator/result.ts';
 import type { Problem, TestReport } from './model.ts';
 import { caseOf, exitFinding, totalsOf } from './program-runs.ts';
 import type { Judgement } from './verdict.ts';
