@@ -70,7 +70,7 @@ export const BULK_OPTIONS = fields<BulkOptions>({
 /**
  * Each method applies the method of `ActorRef` with that name once to each selected actor, and resolves at the end,
  * also if it failed for some: check `phase`. The operation is stored, so it goes on if this process or a replica exits.
- * Errors: `BAD_REQUEST`, `INVALID`, `FORBIDDEN`; `UNSUPPORTED` if the hosts run 0.5.0 or older.
+ * Errors: `BAD_REQUEST`, `INVALID`, `FORBIDDEN`.
  */
 export class ActorSet<Event, State extends string = string> {
   readonly #requester: Requester;

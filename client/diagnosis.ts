@@ -140,7 +140,7 @@ function problemsOf(object: KubeObject, inspection: ActorInspection | undefined,
     ? undefined
     : timers.find(({ name, dueMs }) => name !== EDITED && dueMs <= nowMs - OVERDUE_MS);
   if (!late) return [];
-  // Only the wait has the event of a delayed message. A host of 0.5.0 reports no waits.
+  // Only the wait has the event of a delayed message.
   const wait = inspection?.waits?.find(({ reason, dueMs }) => reason === 'Timer' && dueMs === late.dueMs);
   const timer = wait?.text ?? `the timer "${inspectedTimerName(late.name)}"`;
   return [{ reason: 'Overdue', message: `${timer} was due ${humanDuration(nowMs - late.dueMs)} ago` }];

@@ -58,7 +58,7 @@ export function checkSource(
       return problem === null ? undefined : `the replica of member "${member.name}" ${problem}`;
     } catch (error) {
       if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
-      return `member "${member.name}" did not verify its replica: it must be running, with a release after 0.4.0`;
+      return `member "${member.name}" did not verify its replica: it must be running`;
     } finally {
       signal.removeEventListener('abort', cancel);
     }

@@ -1,4 +1,4 @@
-// Finds the large values that a user's record repeats, which format 5 stores once (runtime/store/shared-values.ts).
+// Finds the large values that a user's record repeats, which format 5 stores once (store/record/shared-values.ts).
 
 import { TAG } from '../../../schemas/custom/tagged-values.ts';
 import { sameJson } from '../../../schemas/json.ts';

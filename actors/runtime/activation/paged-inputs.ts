@@ -1,4 +1,4 @@
-// Moves the large inputs of one activation's record to pages (store/input-pages.ts), at the second commit that has
+// Moves the large inputs of one activation's record to pages (input-pages.ts), at the second commit that has
 // them. Most invocations end with that commit, and so need no page.
 
 import { inParallel } from '../../../messaging/parallel.ts';

@@ -5,7 +5,7 @@
 // of that commit. Every copy of the message has a lower revision in its stamp, so a late one is rejected.
 //
 // An ack can be lost, so one of the two records must lead to it again. Either the entry names the sender's key, and the
-// receiver can read that record (store/lost-acks.ts), or the sender stores that it owes the ack, which costs a commit.
+// receiver can read that record (lost-acks.ts), or the sender stores that it owes the ack, which costs a commit.
 
 import { isReply } from '../../../messaging/envelope.ts';
 import { staleStamp } from '../../../messaging/outcome.ts';

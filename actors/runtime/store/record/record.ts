@@ -338,7 +338,7 @@ export interface StoredFailure extends Pick<StuckCause, 'message' | 'stack' | 'r
   readonly mayRerun?: true;
   /** `retry` skips it, normally because its sender was told that it was not applied. */
   readonly isReported?: true;
-  /** The work has ended, and is only listed. It also has `isReported`, so that the `retry` of 0.7.0 skips it. */
+  /** The work has ended, and is only listed. It also has `isReported`, so that `retry` skips it. */
   readonly review?: {
     readonly reason: string;
     readonly calls?: readonly object[];
