@@ -25,8 +25,8 @@ import type { ActionOf, StatePath, Unstamped } from './machine-types.ts';
 import { fromUserOptions } from './user-kind.ts';
 import type {
   Codec,
+  DefaultEvent,
   DefaultStatus,
-  EventOfMachine,
   Options,
   UserKindOptions,
   UserObject,
@@ -93,7 +93,7 @@ export function defineKind<M extends AnyStateMachine, Plural extends string = st
 export function defineKind<
   Spec extends Codec | undefined = undefined,
   M extends AnyStateMachine = AnyStateMachine,
-  Event = EventOfMachine<M>,
+  Event = DefaultEvent<Spec, M>,
   Status = DefaultStatus<Spec, M>,
   Replies = unknown,
   Public extends object = Record<never, never>,

@@ -4,6 +4,7 @@ import type { AnyEventObject } from 'xstate';
 import { WORK_NOTES, watchingKey } from '../../../messaging/simulated-invocation.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
+import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import { plainJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
@@ -89,7 +90,7 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
     layout,
     isPlain: !spec,
     decodeEvent: eventDecoderFor(options),
-    initialSpec: initialSpecFor(options),
+    initialSpec: initialSpecFor(options, refuse),
     lifecycle,
     invocations: invocationLimitsOf(options, prepared.stepper.charts, refuse),
     // The commit has stored the deletion as a timer, so nothing is left to do.
@@ -175,8 +176,12 @@ function statusFor({ spec, status }: Options, layout: Layout): DurableKind['stat
   };
 }
 
-function initialSpecFor({ spec, createOnMessage = !spec }: Options): DurableKind['initialSpec'] {
+function initialSpecFor(
+  { spec, events, createOnMessage = !spec }: Options,
+  refuse: (text: string) => Error,
+): DurableKind['initialSpec'] {
   if (createOnMessage === false) return undefined;
+  if (spec && !events && !isStandardSchema(spec)) throw refuse('createOnMessage needs `events`');
   if (createOnMessage === true) return () => ({});
   return ({ name }) => createOnMessage({ id: idOf({ metadata: { name } }) });
 }

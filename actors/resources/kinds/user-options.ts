@@ -76,6 +76,9 @@ export type EventOfMachine<M extends AnyStateMachine> = string extends EventFrom
     ? WithoutTime<Exclude<EventFromLogic<M>, Pick<KernelEvent, 'type'>>>
     : Exclude<EventFromLogic<M>, { readonly type: 'outbox.failed' }>;
 
+/** The events that a kind without `events` accepts. */
+export type DefaultEvent<Spec, M extends AnyStateMachine> = Spec extends t.Mixed ? never : EventOfMachine<M>;
+
 /** How a machine has ended. */
 type Result<M extends AnyStateMachine> = {
   /** The machine's `output`, once it is in a final state. */

@@ -46,6 +46,9 @@ test('a client cannot send the result of an effect to a kind with an io-ts spec 
   const kind = await MachineHost.of(machine, { spec });
   await expect(kind.send({ type: 'charged' })).rejects.toThrow('its kind has no `events`');
   expect((await kind.status()).phase).toBe('charging');
+  expect(() => defineKind({ kind: 'Order', machine, spec, createOnMessage: true })).toThrow(
+    'createOnMessage needs `events`',
+  );
 });
 
 const anyEvent = t.type({ type: t.string });
