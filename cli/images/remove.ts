@@ -56,11 +56,7 @@ async function removeFromNode(session: Session, name: string, remove: readonly s
   const id = { plural: 'nodes', namespace: '', name };
   const stream = await openApiStream(requester, 'import', id, { images: [], remove }, session.io.signal);
   try {
-    // An agent of 0.4.0 would wait for an archive. A failure also ends the stream.
-    await stream.closeChannel('archive').catch(() => {});
-    const { removed } = (await stream.done) as { removed?: string[] };
-    if (!removed) throw new Error('its agent cannot remove images: upgrade it');
-    return removed;
+    return ((await stream.done) as { removed: string[] }).removed;
   } finally {
     stream.cancel();
   }

@@ -59,7 +59,7 @@ export async function serveSuspension(
 }
 
 export interface AgentSuspension {
-  /** Resolves to false if no agent confirms, as one of 0.4.0 or earlier does not. */
+  /** Resolves to false if no agent confirms. */
   suspend(group: ShutdownGroup): Promise<boolean>;
   release(): void;
 }
