@@ -1,9 +1,7 @@
 // The rule by which a schedule deletes backups. Nothing can tell a copy of a machine from its reboot, so the rule
 // limits what any machine can delete: only a backup that has its name, is past the expiry that was written with it, and
 // is not among the newest of that name. Pure.
-
-/** For a backup or volume snapshot that was written without an expiry. */
-export const DEFAULT_LIFETIME_MS = 30 * 86_400_000;
+import { expiriesOf, writerOf } from '../migrations/backups/expiry.ts';
 
 /** What a schedule writes with each backup. */
 export interface BackupExpiry {
@@ -13,7 +11,6 @@ export interface BackupExpiry {
   readonly expiresAt: number;
 }
 
-// COMPAT(0.10.0): its backups have no name and no expiry.
 export interface ScheduledBackup extends Partial<BackupExpiry> {
   /** Epoch milliseconds. */
   readonly takenAt: number;
@@ -23,12 +20,8 @@ export interface ScheduledBackup extends Partial<BackupExpiry> {
   readonly isIncomplete?: boolean;
 }
 
-/** A backup without a name counts as that of every machine. */
-export const isWrittenBy = (name: string, { writer = name }: Partial<BackupExpiry>): boolean =>
-  writer === name;
-
-export const expiryOf = ({ takenAt, expiresAt }: ScheduledBackup, upgradedAt = 0): number =>
-  expiresAt ?? Math.max(takenAt, upgradedAt) + DEFAULT_LIFETIME_MS;
+export const isWrittenBy = (name: string, backup: Partial<BackupExpiry>): boolean =>
+  writerOf(backup, name) === name;
 
 /**
  * The backups that the machine `writer` deletes after it has made `added`. `others` is newest first. The newest
@@ -41,8 +34,6 @@ export function deletableBackups<T extends ScheduledBackup>(
 ): T[] {
   const own = [added, ...others.filter((one) => isWrittenBy(writer, one))];
   const complete = own.find(({ isIncomplete }) => !isIncomplete);
-  // COMPAT(0.10.0): it may have held old backups, so their lifetime starts at the upgrade, as far as backups show it.
-  const lastFormer = own.find(({ expiresAt }) => expiresAt === undefined);
-  const upgradedAt = Math.max(lastFormer?.takenAt ?? 0, added.writerSince ?? 0);
-  return own.slice(retention).filter((one) => one !== complete && expiryOf(one, upgradedAt) <= added.takenAt);
+  const expiries = expiriesOf(own, added.writerSince);
+  return own.filter((one, at) => at >= retention && one !== complete && expiries[at]! <= added.takenAt);
 }

@@ -1,5 +1,7 @@
 // The kind DeadLetter, messaging.troupe.dev/v1: a message of a user's actor that could not be applied or delivered.
+
 import type * as t from 'io-ts';
+import { mayBeAnswered } from '../migrations/objects/dead-letters.ts';
 import { age, name } from './columns/column.ts';
 import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
@@ -171,10 +173,7 @@ export function isCopy({ metadata, spec }: DeadLetter): boolean {
 
 /** False if `retry` skips it, so that only a user who names it sends it again. */
 export function isRetried({ spec }: DeadLetter): boolean {
-  // COMPAT(0.5.0): it stores neither the release nor whether the client got the error, and may have sent it again.
-  const mayBeAnswered =
-    spec?.origin === 'client' && spec.code === 'STEP_FAILED' && spec.release === undefined;
-  return spec?.code !== 'FORBIDDEN' && spec?.final === undefined && !mayBeAnswered && !spec?.partOf;
+  return spec?.code !== 'FORBIDDEN' && spec?.final === undefined && !mayBeAnswered(spec) && !spec?.partOf;
 }
 
 /** The names of the dead letters that hold the event of this one, in order. */

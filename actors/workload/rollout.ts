@@ -1,5 +1,7 @@
 // The `rollout-complete` fact of Deployments, DaemonSets and StatefulSets.
+
 import { hashOf } from '../../messaging/identity.ts';
+import { lacksCompletedTemplate } from '../../migrations/records/workloads.ts';
 import type { PodTemplate } from '../../schemas/workload/pod-template.ts';
 import { canonicalTemplate } from './deployment/template.ts';
 
@@ -24,9 +26,11 @@ export function rolloutComplete(context: RolloutContext & { readonly object: Wor
     completedTemplate: hashOf(canonicalTemplate(object.spec!.template)),
   };
   if (generation === completedGeneration) return { completed };
-  // COMPAT(0.10.0): it stored no template, so the first rollout after it cannot be compared.
-  const isKnown = completedGeneration === undefined || completedTemplate !== undefined;
   const newRevision = completed.completedTemplate !== completedTemplate;
-  const params = { fact: 'rollout-complete', generation, ...(isKnown && { newRevision }) };
+  const params = {
+    fact: 'rollout-complete',
+    generation,
+    ...(!lacksCompletedTemplate(context) && { newRevision }),
+  };
   return { completed, announcement: { type: 'announce', params } as const };
 }

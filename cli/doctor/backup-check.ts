@@ -1,5 +1,6 @@
 // Checks that scheduled backups are being taken and uploaded, and lists those that this machine does not delete, and
 // the streams that are in none.
+
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { type Check, ok, warning } from '../../daemon/checks/check.ts';
@@ -17,8 +18,6 @@ import {
   type BackupSeries,
   backupSeries,
   backupsOf,
-  CHOOSE_STREAMS,
-  LACKS_STREAMS,
   latestBackup,
   omissionsPath,
 } from '../../daemon/store/backup-schedule.ts';
@@ -27,6 +26,7 @@ import { readUploadStatus } from '../../daemon/store/repository/scheduled-upload
 import { streamList } from '../../daemon/store/saved-stream.ts';
 import { roleProcesses } from '../../daemon/supervision/roles.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { undecidedStreams } from '../../migrations/state-directory/backup-streams.ts';
 import { isWrittenBy } from '../../schemas/backup-expiry.ts';
 import { orElse } from '../../schemas/errors.ts';
 import { groupBy } from '../../schemas/group-by.ts';
@@ -42,8 +42,9 @@ export async function backupChecks(directory: string, now: number): Promise<Chec
   const series = plan && backupSeries(paths, plan);
   if (!series) return plan && !plan.joined ? [checkUnscheduled(plan), ...checkFormerDefault(directory)] : [];
   if (series.isDefault) return [await checkDefault(series, paths, now)];
-  const contents =
-    series.streams === undefined ? [warning('backup contents', LACKS_STREAMS, CHOOSE_STREAMS)] : [];
+  const contents = undecidedStreams(series).map(({ problem, remedy }) =>
+    warning('backup contents', problem, remedy),
+  );
   const uploads = series.repositoryConfig ? [await checkUploads(series, paths.log('up'), now)] : [];
   const others = [...(await checkOtherWriters(series, directory)), ...checkFormerDefault(directory)];
   return [await checkLatest(series, paths.log('up'), now), ...uploads, ...others, ...contents];

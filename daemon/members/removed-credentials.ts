@@ -1,6 +1,7 @@
 // Revokes the credentials of removed members. A member signs its own, so only the record of its host lists them. They
 // are first copied from there into the member list, which a machine that joins under the same name does not overwrite
 // and a restore does not take back. The revocations then follow from that list, so any step can be repeated.
+
 import {
   forgetHolders,
   type KeyHolderSpec,
@@ -14,6 +15,7 @@ import { readPlainRecord, updatePlainRecord } from '../../actors/runtime/index.t
 import { revocationsIn } from '../../messaging/nats/trust.ts';
 import type { Bucket, Clock, Trace } from '../../messaging/ports.ts';
 import { exponential, keepRunning } from '../../messaging/retry.ts';
+import { hasLostCredentials } from '../../migrations/store/removed-members.ts';
 import { readSeeds } from '../nats-server/index.ts';
 import { readKeyFiles } from '../nats-server/key-files.ts';
 import type { Keyring } from '../nats-server/keyring.ts';
@@ -80,14 +82,10 @@ async function withCredentials({ bucket, clock }: RemovalPorts, list: MemberList
     // Read after the past records, so that it has every key of a running member that they have.
     const inUse = (await listKeyHolders(bucket)).filter(isRunning).flatMap((one) => one.credentials);
     const credentials = held.filter(({ publicKey }) => !inUse.some((one) => one.publicKey === publicKey));
-    // COMPAT(0.5.0): it did not revoke at removal, and lost the record to `credential revoke` or to a successor.
-    // Each machine of this name had one node credential, and those of the later machines are the likeliest to be known.
-    const nodes = [...credentials, ...(await revocations(bucket))].filter(
-      (one) => one.role === 'node' && one.name === name,
-    );
+    const known = [...credentials, ...(await revocations(bucket))];
     const later = list.removed.slice(index + 1).filter((one) => one.name === name && hasStarted(one));
-    const isKnown = !hasStarted({ reason }) || new Set(nodes.map((one) => one.publicKey)).size > later.length;
-    removed.push({ ...member, credentials, ...(!isKnown && { unrecordedAt: clock.now() }) });
+    const isLost = hasStarted({ reason }) && hasLostCredentials(name, known, later.length);
+    removed.push({ ...member, credentials, ...(isLost && { unrecordedAt: clock.now() }) });
   }
   return { ...list, removed };
 }

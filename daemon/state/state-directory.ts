@@ -60,7 +60,7 @@ export interface BackupSchedule {
   readonly keys: boolean;
   /** The absolute path of the file that names a repository, to which each backup is uploaded. */
   readonly repositoryConfig?: string;
-  // COMPAT(0.4.0): absent in a schedule of that release until the user chooses, since the disk may lack room for them.
+  /** Backups include streams only if this is true. */
   readonly streams?: boolean;
 }
 

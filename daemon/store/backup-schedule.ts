@@ -1,11 +1,13 @@
 // Takes a backup at an interval and deletes the expired ones. What is due follows from the files, so the
 // schedule continues across restarts. A private store has a default schedule until the user chooses one, or none.
+
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { lchown, mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { inDocker } from '../../drivers/network/in-docker.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { undecidedStreams } from '../../migrations/state-directory/backup-streams.ts';
 import {
   type BackupExpiry,
   deletableBackups,
@@ -42,12 +44,8 @@ const DEFAULT_SCHEDULE = {
 /** The file beside a backup that lists its gaps, if it has any. */
 export const omissionsPath = (backup: string): string => `${backup}.omitted`;
 
-export const LACKS_STREAMS = 'scheduled backups lack streams, buckets, consumers and stored facts';
-export const CHOOSE_STREAMS =
-  'restart with --backup-streams to include them, or with --no-backup-streams to keep it so';
-
 export function scheduleWarnings(schedule: BackupSchedule | undefined): string[] {
-  const warnings = schedule && schedule.streams === undefined ? [`${LACKS_STREAMS}: ${CHOOSE_STREAMS}`] : [];
+  const warnings = undecidedStreams(schedule).map(({ problem, remedy }) => `${problem}: ${remedy}`);
   try {
     if (schedule?.repositoryConfig) readRepositoryConfig(schedule.repositoryConfig);
   } catch (error) {

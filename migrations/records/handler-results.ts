@@ -25,6 +25,15 @@ export function formerResultOf({ results, copied }: FormerResults, call: unknown
   return results.find((one) => one.call === call && one.call !== copied) ?? {};
 }
 
+/** 0.4.0 stores no sender with a running call. True if one may be waiting for it with a ticket. */
+export function mayWaitUnrecorded(running: {
+  readonly request?: unknown;
+  readonly from?: unknown;
+  readonly call?: unknown;
+}): boolean {
+  return !running.request && running.from === undefined && running.call !== undefined;
+}
+
 /** The context after a call has ended. It keeps each result for as long as 0.4.0 would. */
 export function withAgedResults<Context extends FormerResults>(
   { copied, resultsAge = 0, ...context }: Context,

@@ -10,5 +10,6 @@ export function startedReleases({ checked, started }: Releases): readonly Starte
 
 /** The outline of the release that started last. 0.4.0 publishes only its invokes, and only until another starts. */
 export function latestOutline({ checked, started }: Releases): StartedRelease['outline'] {
-  return latestFirst({ started })[0]?.outline ?? (checked?.invokes && [{ invokes: checked.invokes }]);
+  const [latest] = latestFirst({ started });
+  return latest && (latest.outline ?? (checked && [{ invokes: checked.invokes }]));
 }

@@ -1,5 +1,6 @@
 // The annotations of a hosted kind's CustomResourceDefinition that describe its releases and a requested rollback.
 
+import { withLists } from '../../migrations/objects/checked-release.ts';
 import type { KubeObject } from '../object.ts';
 import { CHECKED_RELEASE } from './definition.ts';
 import type { Outline } from './outline.ts';
@@ -51,12 +52,11 @@ export interface CheckedRelease {
   readonly previous?: string;
   readonly version: number;
   readonly states: readonly string[];
-  // COMPAT(0.3.0): that release writes none of the next three fields, and 0.4.0 no `derived`.
-  readonly invokes?: readonly { readonly id: string; readonly src: string }[];
+  readonly invokes: readonly { readonly id: string; readonly src: string }[];
   /** The recent releases, in the order in which they first started. */
-  readonly releases?: readonly StartedRelease[];
+  readonly releases: readonly StartedRelease[];
   /** Identifies how it derives status, expiry and schedules, with the digests of the releases that do so alike. */
-  readonly derived?: { readonly digest: string; readonly releases: readonly string[] };
+  readonly derived: { readonly digest: string; readonly releases: readonly string[] };
   // COMPAT(0.7.0): that release does not write this field, and drops it.
   /** For each release from `defineHandlers` that has left `releases`, a digest of the names of its methods. */
   readonly formerMethods?: readonly string[];
@@ -89,9 +89,8 @@ export function releasesOf(definition: KubeObject | undefined): Releases {
   const annotations = definition?.metadata.annotations;
   if (!annotations) return { started: [] };
   if (!parsed.has(annotations)) {
-    const checked = parse<CheckedRelease>(annotations[CHECKED_RELEASE], ({ states }) =>
-      Array.isArray(states),
-    );
+    const stored = parse<CheckedRelease>(annotations[CHECKED_RELEASE], ({ states }) => Array.isArray(states));
+    const checked = stored && withLists(stored);
     const rollback = parse<Rollback>(
       annotations[ROLLBACK],
       ({ serial, version, moves }) =>

@@ -21,20 +21,17 @@ export type Isolation = t.TypeOf<typeof Isolation>;
 const LocalPeers = t.type({ set: t.number, uids: t.array(t.string), spans: t.array(Span) });
 export type LocalPeers = t.TypeOf<typeof LocalPeers>;
 
-export const NodePolicies = t.intersection(
-  [
-    t.type({
-      /** Includes every change up to this revision. */
-      revision: t.number,
-      /** The namespaces that have policies. */
-      namespaces: t.array(t.string),
-      /** The node's pods in those namespaces, by uid. */
-      pods: t.record(t.string, Isolation),
-      addressSets: t.array(t.array(Span)),
-    }),
-    // COMPAT(0.4.0): the policies that its agent has saved lack this, and a node enforces them until a host answers.
-    t.partial({ localPeers: t.array(LocalPeers) }),
-  ],
+export const NodePolicies = t.type(
+  {
+    /** Includes every change up to this revision. */
+    revision: t.number,
+    /** The namespaces that have policies. */
+    namespaces: t.array(t.string),
+    /** The node's pods in those namespaces, by uid. */
+    pods: t.record(t.string, Isolation),
+    addressSets: t.array(t.array(Span)),
+    localPeers: t.array(LocalPeers),
+  },
   'NodePolicies',
 );
 export type NodePolicies = t.TypeOf<typeof NodePolicies>;

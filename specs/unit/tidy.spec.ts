@@ -12,10 +12,10 @@ const ROOT = resolve(import.meta.dirname, '../..');
 
 /** The layers in order. A folder may import only itself and earlier layers. */
 const LAYERS = [
-  'schemas',
+  'schemas|migrations/objects|migrations/backups',
   'browser',
   'messaging|migrations/store',
-  'migrations/records',
+  'migrations/records|migrations/state-directory/agent-files',
   'actors/runtime',
   'client',
   'actors/flow-control',

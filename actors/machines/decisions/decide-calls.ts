@@ -2,7 +2,7 @@
 // pending, and the one that ends it gives the outcome to the ledger. The step of a mutation does both. Pure.
 
 import { withoutShownFields } from '../../../migrations/records/handler-records.ts';
-import { withAgedResults } from '../../../migrations/records/handler-results.ts';
+import { mayWaitUnrecorded, withAgedResults } from '../../../migrations/records/handler-results.ts';
 import { EDITED } from '../../../schemas/custom/failures.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
@@ -298,9 +298,8 @@ function ended(given: Commit, running: RunningCall, turn: DurableTurn): Commit {
     }),
     completes: completionsOfSend(running, end),
   };
-  const { request, from, call } = running;
-  // COMPAT(0.4.0): it stores no sender with a running call. One that has `call` may be waiting with a ticket.
-  const isFormer = !request && from === undefined && call !== undefined;
+  const { request, from } = running;
+  const isFormer = mayWaitUnrecorded(running);
   if (request || isFormer) {
     const ticket = isFormer ? ticketOf(given.record, { until: RETURNED }) : running.ticket;
     const issued = memory.callers?.mayHaveTicket(running) === false ? undefined : ticket;

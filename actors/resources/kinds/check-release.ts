@@ -151,10 +151,10 @@ async function rollingProblems(
   { world, cluster }: CheckHost,
 ): Promise<string[]> {
   if (own.version !== last.version) return [];
-  const outline = own.releases?.findLast(({ digest }) => digest === last.digest)?.outline;
+  const outline = own.releases.findLast(({ digest }) => digest === last.digest)?.outline;
   const problems = [
     ...last.states.filter((state) => !own.states.includes(state)).map((state) => unknownState(state).message),
-    ...unmatchedInvokes(outline ?? [{ invokes: last.invokes ?? [] }], last.states, stepper.charts),
+    ...unmatchedInvokes(outline ?? [{ invokes: last.invokes }], last.states, stepper.charts),
   ];
   if (problems.length === 0 || !(await hasHost(world.bus, subjectsOf(cluster), kind.plural))) return [];
   const why = 'running replicas can still enter it; or stop them first';

@@ -121,7 +121,7 @@ function derivedAlike(
   last?: CheckedRelease,
 ): CheckedRelease['derived'] {
   const digest = dataUse.derivedDigest();
-  const former = last?.derived?.digest === digest ? last.derived.releases : [];
+  const former = last?.derived.digest === digest ? last.derived.releases : [];
   return { digest, releases: [...new Set(former).add(release())].slice(-MAX_ALIKE) };
 }
 

@@ -4,6 +4,7 @@
 import { asTroupeError, HEADER, type Reply } from '../../../messaging/envelope.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { HOLD_MS, PENDING, type WaitRequest } from '../../../messaging/state-wait.ts';
+import { rememberedCallers } from '../../../migrations/records/outcomes.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import {
   callerOf,
@@ -122,12 +123,11 @@ export class Waiters {
     const { wait } = waiter.event;
     const remembered = async () => {
       const { actor } = this.owner;
-      const caller = callerOf(waiter);
-      // COMPAT(0.5.0): it has remembered replies without their callers.
-      const reply =
-        (await actor.outcomeOf(...nameOf(wait, caller))) ??
-        (caller ? await actor.outcomeOf(...nameOf(wait)) : undefined);
-      return reply?.ok ? reply : rebuild();
+      for (const caller of rememberedCallers(callerOf(waiter))) {
+        const reply = await actor.outcomeOf(...nameOf(wait, caller));
+        if (reply) return reply.ok ? reply : rebuild();
+      }
+      return rebuild();
     };
     this.answer(waiter, wait.ticket.body ? remembered : rebuild);
   }

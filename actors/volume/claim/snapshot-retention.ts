@@ -1,6 +1,6 @@
 // Which scheduled snapshots a claim keeps, and whether their class lets them both rotate and outlive it. Pure.
 
-import { DEFAULT_LIFETIME_MS } from '../../../schemas/backup-expiry.ts';
+import { expiredWithoutSchedule } from '../../../migrations/backups/expiry.ts';
 import { groupBy } from '../../../schemas/group-by.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
@@ -71,8 +71,7 @@ export function deletableSnapshots<T extends KubeObject>(
  */
 function pastExpiry<T extends KubeObject>(newestFirst: readonly T[], claim: KubeObject, nowMs: number): T[] {
   const recorded = snapshotScheduleOf(newestFirst[0]!);
-  // COMPAT(0.9.0): its snapshots do not record their schedule. Their lifetime starts with the last of them.
-  if (!recorded) return createdAt(newestFirst[0]!) + DEFAULT_LIFETIME_MS <= nowMs ? [...newestFirst] : [];
+  if (!recorded) return expiredWithoutSchedule(newestFirst, createdAt(newestFirst[0]!), nowMs);
   const keptFrom = nthLastTime(recorded, recorded.keep, nowMs, createdAt(claim)) ?? 0;
   return newestFirst.filter((snapshot, at) => {
     const next = newestFirst[at - 1];

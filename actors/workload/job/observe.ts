@@ -1,10 +1,11 @@
 // Summarises the pods of a Job for its machine.
+
 import { keyOf } from '../../../messaging/identity.ts';
+import { finalPhaseOf } from '../../../migrations/records/workloads.ts';
 import { isConditionTrue } from '../../../schemas/conditions.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { podKind } from '../../../schemas/pod/kind.ts';
 import { JOB_INDEX, JOB_TRACKING } from '../../../schemas/workload/well-known-keys.ts';
-import { stateOf } from '../../machines/index.ts';
 import { type DependentsOutdated, type ObserveScope, summarize } from '../../resources/index.ts';
 import type { ViewEntry } from '../../runtime/index.ts';
 import { type Adoptable, Adoption } from '../adoption.ts';
@@ -61,10 +62,9 @@ function countPods(scope: ObserveScope<JobContext>, all: readonly JobPodSummary[
 function summarizePod({ record }: ViewEntry<Pod>): JobPodSummary {
   const pod = record.object;
   const { name, uid = '', labels = {}, annotations = {}, finalizers = [], deletionTimestamp } = pod.metadata;
-  const { phase, conditions = [], containerStatuses = [], initContainerStatuses = [] } = pod.status ?? {};
-  // COMPAT(0.4.0): that release gives a force-deleted pod no final phase.
-  const isFailed = phase === 'Failed' || stateOf(record).value === 'gone';
-  const state = phase === 'Succeeded' ? 'succeeded' : isFailed ? 'failed' : 'running';
+  const { conditions = [], containerStatuses = [], initContainerStatuses = [] } = pod.status ?? {};
+  const phase = finalPhaseOf(pod.status?.phase, record.actor);
+  const state = phase === 'Succeeded' ? 'succeeded' : phase === 'Failed' ? 'failed' : 'running';
   const restarts = [...initContainerStatuses, ...containerStatuses].map(
     ({ restartCount = 0 }) => restartCount,
   );

@@ -1,7 +1,18 @@
 // What the tags of a repository's snapshots say about the backups in them: which one a restore takes, and which have
 // expired. Pure.
+
 import { epochStartMs } from '../../../actors/runtime/index.ts';
-import { deletableBackups, expiryOf, type ScheduledBackup } from '../../../schemas/backup-expiry.ts';
+import { expiryOf } from '../../../migrations/backups/expiry.ts';
+import {
+  type FormerLabels,
+  formerLabelsIn,
+  formerTagsOf,
+  isOwnUntagged,
+  type UntaggedUploads,
+  untaggedUploads,
+  writerNameOf,
+} from '../../../migrations/backups/tags.ts';
+import { deletableBackups, type ScheduledBackup } from '../../../schemas/backup-expiry.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { groupBy } from '../../../schemas/group-by.ts';
 import { timestamp } from '../../../schemas/time.ts';
@@ -14,7 +25,7 @@ const MAX_CHOICES = 10;
 /** A copy counts as gone once its original has a backup that is this much newer than the copy's last. */
 const COPY_SILENCE_MS = 24 * 3_600_000;
 
-export interface BackupLabels extends ScheduledBackup {
+export interface BackupLabels extends ScheduledBackup, FormerLabels {
   readonly cluster: string;
   /** A restore keeps it, and a new cluster of the same name has another. */
   readonly clusterUid: string;
@@ -22,8 +33,6 @@ export interface BackupLabels extends ScheduledBackup {
   readonly epoch?: number;
   /** The node whose schedule took the backup. Absent for a manual one. */
   readonly schedule?: string;
-  /** COMPAT(0.10.0): the name that its schedule took once it had found a second writer. */
-  readonly twinName?: string;
 }
 
 export interface StoredBackup extends BackupLabels {
@@ -34,20 +43,8 @@ export interface StoredBackup extends BackupLabels {
 
 export const shortId = ({ id }: Pick<StoredBackup, 'id'>): string => id.slice(0, 8);
 
-export function tagsOf(
-  {
-    cluster,
-    clusterUid,
-    epoch,
-    schedule,
-    writer,
-    writerSince,
-    expiresAt,
-    twinName,
-    isIncomplete,
-  }: BackupLabels,
-  file?: string,
-): string[] {
+export function tagsOf(labels: BackupLabels, file?: string): string[] {
+  const { cluster, clusterUid, epoch, schedule, writer, writerSince, expiresAt, isIncomplete } = labels;
   const values = Object.entries({
     cluster,
     'cluster-uid': clusterUid,
@@ -56,7 +53,7 @@ export function tagsOf(
     writer,
     'writer-since': writerSince?.toString(),
     expires: expiresAt?.toString(),
-    twin: twinName,
+    ...formerTagsOf(labels),
     file,
   });
   const tags = values.flatMap(([key, value]) => (value ? `${key}=${encodeURIComponent(value)}` : []));
@@ -79,7 +76,7 @@ export function backupsIn(snapshots: readonly StoredSnapshot[]): StoredBackup[] 
       writer: values.get('writer') ?? undefined,
       writerSince: numberOf('writer-since'),
       expiresAt: numberOf('expires'),
-      twinName: values.get('twin') ?? undefined,
+      ...formerLabelsIn(values),
       isIncomplete: tags.includes(INCOMPLETE_TAG),
       takenAt,
     };
@@ -139,10 +136,9 @@ function refuseLaterEpoch(newest: StoredBackup, all: readonly StoredBackup[], li
  * has done so is a second writer, until its last backup expires.
  */
 function refuseSecondWriter(newest: StoredBackup, all: readonly StoredBackup[]): void {
-  const nameOf = ({ writer, twinName }: StoredBackup) => writer ?? twinName;
-  if (nameOf(newest) === undefined) return;
-  const named = all.filter((one) => isSameSchedule(one, newest) && nameOf(one) !== undefined);
-  const [own, ...others] = groupBy(named, nameOf).values();
+  if (writerNameOf(newest) === undefined) return;
+  const named = all.filter((one) => isSameSchedule(one, newest) && writerNameOf(one) !== undefined);
+  const [own, ...others] = groupBy(named, writerNameOf).values();
   const since = newest.writerSince ?? own?.at(-1)?.takenAt ?? 0;
   const writing = others
     .map(([last]) => last!)
@@ -185,10 +181,8 @@ export const isSameSchedule = (left: BackupLabels, right: BackupLabels): boolean
   left.schedule !== undefined && left.schedule === right.schedule && left.clusterUid === right.clusterUid;
 
 /** Which backups with a schedule's cluster UID and node name are its own. */
-export interface OwnUploads {
+export interface OwnUploads extends UntaggedUploads {
   readonly epochs: readonly number[];
-  /** COMPAT(0.8.0): those without an epoch, up to this time. */
-  readonly untaggedUntil?: number;
   /** For `troupe doctor`: the backups that other machines had made in these epochs, at the last upload. */
   readonly others?: readonly { readonly writer: string; readonly id: string; readonly takenAt: number }[];
 }
@@ -203,22 +197,19 @@ export function withUpload(
   const { epoch = 0 } = added;
   const series = all.filter((one) => isSameSchedule(one, added));
   const earlier = own.epochs.filter((known) => known !== epoch && series.some((one) => one.epoch === known));
-  const untagged = series.find(
-    (one) => one.epoch === undefined && one.name === lastName && one.takenAt >= epochStartMs(epoch),
-  );
-  return { epochs: [...earlier, epoch], untaggedUntil: untagged?.takenAt ?? own.untaggedUntil };
+  return { epochs: [...earlier, epoch], ...untaggedUploads(own, series, lastName, epochStartMs(epoch)) };
 }
 
 /** The backups that are stored under the identity of the schedule of `labels`. A clone's are among them. */
 export function backupsOfSchedule(
   all: readonly StoredBackup[],
   labels: BackupLabels,
-  { epochs, untaggedUntil = -1 }: OwnUploads,
+  own: OwnUploads,
 ): StoredBackup[] {
   return all.filter(
     (one) =>
       isSameSchedule(one, labels) &&
-      (one.epoch === undefined ? one.takenAt <= untaggedUntil : epochs.includes(one.epoch)),
+      (own.epochs.some((epoch) => epoch === one.epoch) || isOwnUntagged(one, own)),
   );
 }
 

@@ -12,7 +12,7 @@ const MAX_MESSAGE_LENGTH = 1_000;
 const WRONG_REFUSE = 'the imported refuse is an action for machines; take refuse from the first argument';
 
 /** The errors of a request whose messages can contain an exception of its receiver. */
-export const QUOTING_CODES: readonly ErrorCode[] = ['STEP_FAILED', 'UNREACHABLE', 'QUARANTINED'];
+const QUOTING_CODES: readonly ErrorCode[] = ['STEP_FAILED', 'UNREACHABLE', 'QUARANTINED'];
 
 /** The exceptions of handlers whose messages contain that of a failed call. */
 const quoting = new WeakSet<object>();

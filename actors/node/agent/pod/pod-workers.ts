@@ -2,6 +2,7 @@
 // and reservation. A request is checkpointed before it is acknowledged, and one with a stale fence is refused. Protocol
 // names: `repels` holds a pod's anti-affinity terms, and `gone` means that the pod has been removed from this node.
 
+import { hasUnknownEnd } from '../../../../migrations/state-directory/agent-files.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { PodStatus } from '../../../../schemas/pod/pod-status.ts';
@@ -38,11 +39,6 @@ const FORCED_GRACE_SECONDS = 2;
 interface FenceRecord {
   readonly fence: number;
   readonly isGone: boolean;
-}
-
-/** COMPAT(0.10.0): its stop leaves nothing to report of a pod that has ended. */
-function hasUnknownEnd({ ended, started, exits, removedRuns }: PodCheckpoint): boolean {
-  return ended !== undefined && !(ended.failure || started || exits || removedRuns);
 }
 
 export class PodWorkers {

@@ -13,6 +13,7 @@ import {
 } from '../../../../messaging/actor-log.ts';
 import { keyOf } from '../../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../../messaging/ports.ts';
+import { firstKeptPosition } from '../../../../migrations/records/trimmed-logs.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { EpochBucket } from '../epoch.ts';
 import {
@@ -98,20 +99,13 @@ class Slots {
     this.lastNeeded = lastPaged(of.log);
   }
 
-  // COMPAT(0.5.0): stored logs. Its trims move the first slot, and leave the first position as it is.
   /** The oldest position that is not trimmed. */
-  async firstPosition(): Promise<number> {
+  firstPosition(): number | Promise<number> {
     const { log } = this.of;
-    let { first, last, runs } = positionsOf(log);
+    const positions = positionsOf(log);
+    const { first, runs } = positions;
     if (slotIn(runAt(runs, first), first) >= log.first) return first;
-    for (let end = last + 1; ; ) {
-      const at = runs.findLastIndex(({ slot }) => slot <= log.first);
-      const { position, slot, parts } = runs[at]!;
-      end = Math.min(end, runs[at + 1]?.position ?? end);
-      if (!parts) return Math.max(first, Math.min(end, position + log.first - slot));
-      if (parts.slot < log.first) return end;
-      runs = (await this.valueIn(parts.slot)) as Run[];
-    }
+    return firstKeptPosition(positions, log.first, (slot) => this.valueIn(slot));
   }
 
   /** The last position that no drop since that generation has changed. Drops among trimmed entries are forgotten. */

@@ -2,8 +2,10 @@
 // learns first. No container of an isolated pod is created before the rules are in the kernel. The last response is
 // cached on disk, so pods that restart while the cluster is unreachable stay isolated. The rules are checked for drift
 // every `rulesCheckMs`.
+
 import { decode, encode } from '../../../../../messaging/envelope.ts';
 import type { Bus } from '../../../../../messaging/ports.ts';
+import { withLocalPeers } from '../../../../../migrations/state-directory/agent-files.ts';
 import { merged, spansOf, without } from '../../../../../schemas/address-spans.ts';
 import { hasCode } from '../../../../../schemas/errors.ts';
 import { sameJson } from '../../../../../schemas/json.ts';
@@ -71,7 +73,7 @@ export class PolicyEnforcer {
     if (worker.pod.spec?.hostNetwork) return undefined;
     const isStale = (worker.checkpoint.policyRevision ?? 0) > (this.policies?.revision ?? 0);
     if (!isStale && !this.isolationOf(worker)) {
-      const isPeer = this.policies?.localPeers?.some(({ uids }) => uids.includes(worker.uid));
+      const isPeer = this.policies?.localPeers.some(({ uids }) => uids.includes(worker.uid));
       // Other pods' rules need its address. A failure is reported in the node's condition.
       return isPeer ? this.apply().catch(() => {}) : undefined;
     }
@@ -108,7 +110,12 @@ export class PolicyEnforcer {
     const { files, trace } = this.options.scope;
     try {
       const content = await files.read(CACHE_FILE);
-      if (content) this.policies = decodeOrThrow(NodePolicies, decode(content), 'the NetworkPolicy cache');
+      if (content)
+        this.policies = decodeOrThrow(
+          NodePolicies,
+          withLocalPeers(decode(content)),
+          'the NetworkPolicy cache',
+        );
     } catch (error) {
       trace.log('warn', 'failed to read the NetworkPolicy cache', { error: String(error) });
     }
@@ -203,7 +210,7 @@ export class PolicyEnforcer {
 
 /** The address sets, with the addresses that this node's pods have now in place of those that the hosts knew. */
 function currentAddressSets(
-  { addressSets, localPeers = [] }: NodePolicies,
+  { addressSets, localPeers }: NodePolicies,
   addresses: ReadonlyMap<string, string>,
 ): Span[][] {
   const sets = [...addressSets];
