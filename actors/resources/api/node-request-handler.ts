@@ -4,6 +4,7 @@ import { asTroupeError, encode, respondError } from '../../../messaging/envelope
 import type { Message } from '../../../messaging/ports.ts';
 import { parseNodeFact, parseNodeRequestSubject } from '../../../messaging/subjects.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { RELEASE } from '../../../schemas/version.ts';
 import type { Runtime } from '../../runtime/index.ts';
 import type { NodeRules } from '../definition/node-rules.ts';
 
@@ -25,6 +26,8 @@ export interface ClusterShape {
   readonly shards: number;
   /** Absent if the host uses the default pod network. */
   readonly networks?: ClusterNetworks;
+  /** The release of the host that has answered, from 0.12 on. A node does not store it. */
+  readonly troupe?: number;
 }
 
 /** Serves until the host stops. */
@@ -54,7 +57,7 @@ function answer(shape: ClusterShape, message: Message): void {
   try {
     const { verb } = parseNodeRequestSubject(message.subject);
     if (verb !== 'shape') throw new TroupeError('UNSUPPORTED', `unknown node request "${verb}"`);
-    message.respond(encode(shape));
+    message.respond(encode({ ...shape, troupe: RELEASE }));
   } catch (error) {
     respondError(message, asTroupeError(error));
   }

@@ -7,6 +7,7 @@ import { MAIL_MESSAGES } from '../../../actors/messages.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
+import { RELEASE } from '../../../schemas/version.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 import { claim, podUsing, volume } from '../../support/storage-world.ts';
 
@@ -312,11 +313,12 @@ test("forwards a pod's facts only from the node that runs it", async () => {
   expect(facts).toEqual(['pods.default.mine.pulling']);
 });
 
-test("any host serves the cluster's name, shard count and networks to a node", async () => {
+test("any host serves the cluster's name, shard count and networks, and its release, to a node", async () => {
   expect(await fixture.rawRequest(subjects.fromNode('n1').cluster('shape'))).toEqual({
     cluster: 'spec',
     shards: 64,
     networks: { podNetwork: '10.244.0.0/16', serviceNetwork: '10.96.0.0/16' },
+    troupe: RELEASE,
   });
   expect(await fixture.rawRequest(subjects.fromNode('n1').cluster('guess'))).toMatchObject({ code: 405 });
 });

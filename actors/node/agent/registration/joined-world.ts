@@ -8,6 +8,7 @@ import { TroupeError } from '../../../../schemas/errors.ts';
 import type { ClusterShape } from '../../../resources/index.ts';
 import type { Files } from '../../ports/computer.ts';
 import { fetchClusterShape } from './cluster-shape.ts';
+import { refuseOlderHosts } from './host-release.ts';
 
 /** Longer than an available host needs to reply. */
 const FALLBACK_TIMEOUT_MS = 3_000;
@@ -28,13 +29,13 @@ export interface JoinedWorld {
   /** The cluster's number of shards. */
   readonly shards: number;
   readonly podNetwork: string;
-  /** Never resolves. Rejects if the connection fails permanently or the cluster's settings have changed. */
+  /** Never resolves. Rejects if the connection fails permanently, the settings have changed or the hosts are too old. */
   readonly refused: Promise<never>;
 }
 
 /**
  * Returns undefined if `signal` is aborted first. Errors: connection errors; `FORBIDDEN` if the credentials belong to
- * another node.
+ * another node; `SETUP` if the hosts are too old.
  */
 export async function joinWorld(options: JoiningOptions): Promise<JoinedWorld | undefined> {
   const { connecting, cluster, node, files, signal, clock, random, trace } = options;
@@ -46,17 +47,21 @@ export async function joinWorld(options: JoiningOptions): Promise<JoinedWorld | 
   const known = stored?.cluster === cluster ? stored : undefined;
   const fetching = connecting.then(async (one) => {
     const answer = await fetchClusterShape({ bus: one.bus, clock }, cluster, node, signal);
-    const text = JSON.stringify({ ...answer, cluster });
+    const text = JSON.stringify({ ...answer, cluster, troupe: undefined });
     if (answer && text !== JSON.stringify(known))
       await files.write(SHAPE_FILE, new TextEncoder().encode(text));
     return answer;
   });
   const shape =
     known === undefined ? await withWarnings(options, fetching) : await withFallback(clock, fetching, known);
+  const checkHosts = async () =>
+    refuseOlderHosts({ bus: (await connecting).bus, clock }, cluster, node, signal);
+  if (shape && shape !== known && shape.troupe === undefined) await checkHosts();
   if (shape === undefined || signal.aborted) return undefined;
   const { shards } = shape;
   const podNetwork = podNetworkOf(shape);
   const refused = fetching.then(async (answer = shape) => {
+    if (answer !== shape && answer.troupe === undefined) await checkHosts();
     const changed = (what: string) => new TroupeError('CONFLICT', `cluster "${cluster}" has ${what}`);
     if (answer.shards !== shards) throw changed(`${answer.shards} shards now, not ${shards}`);
     if (podNetworkOf(answer) !== podNetwork)

@@ -12,6 +12,7 @@ import {
 import type { Store } from '../../../../messaging/ports.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { silentTrace } from '../../../../messaging/system/index.ts';
+import { RELEASE } from '../../../../schemas/version.ts';
 
 let clock: ManualClock;
 let network: MemoryNetwork;
@@ -24,11 +25,11 @@ beforeEach(() => {
 });
 
 const store = {} as Store;
-const host = (shards: number) =>
+const host = (shards: number, release: object = { troupe: RELEASE }) =>
   network
     .bus('host')
     .subscribe(subjectsOf('dev').fromNode('n1').cluster('shape'), (message) =>
-      message.respond(encode({ cluster: 'dev', shards })),
+      message.respond(encode({ cluster: 'dev', shards, ...release })),
     );
 
 /** Without `connecting`, NATS never becomes reachable. */
@@ -85,4 +86,47 @@ test('the first start logs that it waits, until a host replies', async () => {
   await clock.until(joined);
   await clock.advance(60_000);
   expect(logged).toEqual(Array(2).fill(expect.stringContaining('no host has replied yet')));
+});
+
+describe('hosts that name no release', () => {
+  const REFUSAL = {
+    code: 'SETUP',
+    message: expect.stringContaining(
+      'each host of cluster "dev" runs Troupe 0.10.0 or older, and 0.12 runs only',
+    ),
+  };
+  const serveAccess = () =>
+    network
+      .bus('host')
+      .subscribe(subjectsOf('dev').fromNodes.access, (message) => message.respond(encode({})));
+
+  test('those of 0.10 are refused before the agent starts, also with stored settings', async () => {
+    host(16, {});
+    for (const _ of ['first', 'later'])
+      await expect(clock.until(join(Promise.resolve()))).rejects.toMatchObject(REFUSAL);
+  });
+
+  test('those of 0.10 are refused if they answer after the agent has started', async () => {
+    const current = host(16);
+    await clock.until(join(Promise.resolve()));
+    current.unsubscribe();
+    expect(new TextDecoder().decode(await files.read('cluster.json'))).toBe('{"cluster":"dev","shards":16}');
+    const started = (await clock.until(join(Promise.resolve())))!;
+    host(16, {});
+    await expect(clock.until(started.refused)).rejects.toMatchObject(REFUSAL);
+  });
+
+  test.each([
+    ['serves access checks', 0, () => serveAccess()],
+    ['is still starting', 5_000, () => serveAccess()],
+    ['stops while it starts', 5_000, (shape) => shape.unsubscribe()],
+  ])('one of 0.11 is accepted if it %s', async (_, afterMs, change) => {
+    const shape = host(16, {});
+    clock.after(afterMs, () => change(shape));
+    const joined = (await clock.until(join(Promise.resolve())))!;
+    const errors: unknown[] = [];
+    joined.refused.catch((error) => errors.push(error));
+    await clock.advance(60_000);
+    expect([joined.shards, errors]).toEqual([16, []]);
+  });
 });
