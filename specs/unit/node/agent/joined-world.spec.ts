@@ -119,7 +119,7 @@ describe('hosts that name no release', () => {
   test.each([
     ['serves access checks', 0, () => serveAccess()],
     ['is still starting', 5_000, () => serveAccess()],
-    ['stops while it starts', 5_000, (shape) => shape.unsubscribe()],
+    ['stops while it starts', 5_000, (shape: ReturnType<typeof host>) => shape.unsubscribe()],
   ])('one of 0.11 is accepted if it %s', async (_, afterMs, change) => {
     const shape = host(16, {});
     clock.after(afterMs, () => change(shape));
