@@ -29,7 +29,7 @@ export interface JoinedWorld {
   /** The cluster's number of shards. */
   readonly shards: number;
   readonly podNetwork: string;
-  /** Never resolves. Rejects if the connection fails permanently, the settings have changed or the hosts are too old. */
+  /** Never resolves. Rejects if the connection fails permanently, the settings change or the hosts are too old. */
   readonly refused: Promise<never>;
 }
 
