@@ -22,6 +22,7 @@ import {
   type Rule,
   target,
   text,
+  withMethods,
 } from '../schemas/options.ts';
 import { CLUSTER_OPTIONS } from './cluster-options.ts';
 import { NATS_TARGET } from './nats-target.ts';
@@ -99,16 +100,16 @@ export const AGENT_OPTIONS = fields<agent.AgentOptions>({
   }),
   avoidCidrs: array,
   onPodCIDR: callback,
-  podRoutes: driver,
+  podRoutes: withMethods('reconcile'),
   health: driver,
-  packetRules: driver,
+  packetRules: withMethods('reconcile'),
   apiRelay: driver,
   natsRelay: driver,
   mountsTokens: boolean,
   secretsOnDisk: boolean,
   firewall: driver,
-  pendingConnections: driver,
-  announcedAddresses: driver,
+  pendingConnections: withMethods('hasPending'),
+  announcedAddresses: withMethods('reconcile'),
   cgroupRoot: text,
   cgroups: driver,
   machineUse: callback,

@@ -6,7 +6,10 @@ import { isPlainObject } from '../schemas/json.ts';
 import {
   anyObject,
   arrayOf,
+  both,
   checkDefinition,
+  described,
+  eachValue,
   fields,
   hidden,
   mandatory,
@@ -22,10 +25,15 @@ type SchemaOptions = kernel.KindOptions<AnyStateMachine>;
 const callback = ofType('function');
 const unlisted = <Name extends string>(...names: Name[]) =>
   Object.fromEntries(names.map((name) => [name, hidden])) as Record<Name, Rule>;
-const hasAny =
-  (...hooks: string[]) =>
-  (value: unknown): boolean =>
-    isPlainObject(value) && hooks.some((hook) => hook in value);
+
+const ADMISSION = fields({
+  mutate: callback,
+  validate: callback,
+  reserve: callback,
+  operations: arrayOf(ofType('string')),
+  ...unlisted('name', 'isActive', 'order', 'kinds'),
+});
+const SUBRESOURCE = fields({ update: callback, validate: callback, ...unlisted('perform', 'writesStatus') });
 
 const SHARED = {
   machine: mandatory(withMethods('transition', 'getInitialSnapshot')),
@@ -40,15 +48,12 @@ const SHARED = {
     clientFields: arrayOf(ofType('string')),
     ownConditions: arrayOf(ofType('string')),
   }),
-  admission: must('an object with mutate, validate or reserve, or an array of them', (given) =>
-    [given].flat().every(hasAny('mutate', 'validate', 'reserve')),
+  admission: described({ ...ADMISSION, expected: 'an array of objects, or one object' }, (value, ...at) =>
+    (Array.isArray(value) ? arrayOf(ADMISSION) : ADMISSION)(value, ...at),
   ),
-  subresources: must(
-    'an object of items with update or perform',
-    (given) =>
-      isPlainObject(given) &&
-      !(Symbol.iterator in given) &&
-      Object.values(given).every(hasAny('update', 'perform')),
+  subresources: both(
+    must('an object', (given) => isPlainObject(given) && !(Symbol.iterator in given)),
+    eachValue(SUBRESOURCE),
   ),
   beforeRequest: callback,
   checkStep: callback,

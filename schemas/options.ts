@@ -207,7 +207,7 @@ export const atLeast = (min: number): Rule =>
 
 export const withMethods = (...names: string[]): Rule =>
   must(
-    `an object with the methods ${names.join(', ')}`,
+    `an object with the ${names.length > 1 ? 'methods' : 'method'} ${names.join(', ')}`,
     (value) => isPlainObject(value) && names.every((name) => typeof value[name] === 'function'),
   );
 

@@ -91,4 +91,6 @@ test('the documented example of startAgent registers a node, and missing drivers
   await expect(run(world, startAgent, withUnknownLimit)).rejects.toThrow(
     'startAgent: options.limits.awayMs: unknown option',
   );
+  const withoutMethod = (options: any) => ({ ...simulatedDrivers(options), podRoutes: { keep() {} } });
+  await expect(run(world, startAgent, withoutMethod)).rejects.toThrow('with the method reconcile');
 });

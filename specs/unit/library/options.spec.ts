@@ -34,10 +34,11 @@ test.each([
 });
 
 test.each<[object, string]>([
-  [{ admission: { admit: async () => ({}), fields: [] } }, 'admission must be'],
-  [{ admission: [{ validate() {} }, { check() {} }] }, 'admission must be'],
+  [{ admission: { admit: async () => ({}), fields: [] } }, 'unknown option "admission.admit"'],
+  [{ admission: [{ validate() {} }, { check() {} }] }, 'admission[1]: unknown option "check"'],
   [{ subresources: new Map([['resize', { update() {} }]]) }, 'subresources must be'],
-  [{ subresources: { resize() {} } }, 'subresources must be'],
+  [{ subresources: { resize() {} } }, 'subresources.resize must be'],
+  [{ subresources: { resize: { update() {}, checkUpdate() {} } } }, '"subresources.resize.checkUpdate"'],
 ])('a low-level definition refuses hooks that would never run (%#)', (options, text) => {
   const [one] = DEFINITIONS;
   expect(() => troupe.defineActor({ ...one!, ...options })).toThrow(text);
