@@ -9,6 +9,8 @@ import { derivedSeed, privateKeyOf, signNonce } from '../../../messaging/nats/us
 import { isWebSocketUrl } from '../../../messaging/nats/websocket.ts';
 import { orElse } from '../../../schemas/errors.ts';
 import type { PodCredential } from '../../../schemas/protocols/nats-identity.ts';
+import type { PodTraffic } from '../../../schemas/protocols/nats-traffic.ts';
+import { closeAccepted } from '../nats-connections.ts';
 import { refusalOf } from './rules.ts';
 import { dialServer, type Servers, type Upstream } from './upstream.ts';
 
@@ -51,6 +53,33 @@ export class IsolationProxy {
   private announced: readonly string[] = [];
   private lastReached: string | undefined;
 
+  /** By the pod's socket. */
+  private readonly logins = new Map<Socket, { pod: string; at: number }>();
+  private readonly counted = new Map<string, PodTraffic>();
+  /** Called soon after `isOpen` has changed for one of the pod's subscriptions or consumers. */
+  onSubscribed: (pod: string) => void = () => {};
+
+  /** Undefined for a pod that is not admitted. */
+  trafficOf(pod: string): PodTraffic | undefined {
+    return this.counted.get(pod);
+  }
+
+  /** For each admitted pod. */
+  traffic(): Map<string, PodTraffic> {
+    return new Map(this.counted);
+  }
+
+  /** New connections go to these, until the next call or admission. */
+  setServers({ servers, ca, tlsFirst }: Servers): void {
+    this.target = { servers, ca, tlsFirst };
+  }
+
+  /** Closes, in a pause of their traffic, the pod's connections that had logged in by that time in epoch milliseconds. */
+  closeConnections(pod: string, openAt: number = Date.now()): Promise<void> {
+    const open = [...this.logins].filter(([, login]) => login.pod === pod && login.at <= openAt);
+    return closeAccepted(open.map(([socket]) => socket));
+  }
+
   /** Replaces the pod's previous credential, and resolves to the substitute, without servers. */
   async admit(pod: string, credential: PodCredential): Promise<Omit<PodCredential, 'servers'>> {
     const { servers, ca, tlsFirst, inboxPrefix, lifetimeMs, actors } = credential;
@@ -87,6 +116,8 @@ export class IsolationProxy {
       if (!user) {
         const login = this.logIn(frame, String(info.nonce));
         user = login.user;
+        this.logins.set(pod, { pod: user.pod, at: Date.now() });
+        pod.on('close', () => this.logins.delete(pod));
         fromPod.maxPayloadBytes = Number(info.max_payload);
         this.limitBuffers(user.pod, [pod, server], [fromPod, fromServer]);
         return [server, login.line];
