@@ -7,6 +7,7 @@ import type { ConnectedPod, NatsConnections, NatsRelay } from '../../actors/node
 import { TroupeError } from '../../schemas/errors.ts';
 import { gatewayAddress } from '../../schemas/pod-gateway.ts';
 import type { PodCredential } from '../../schemas/protocols/nats-identity.ts';
+import type { PodTraffic } from '../../schemas/protocols/nats-traffic.ts';
 import { isOnThisNode } from './api-relay.ts';
 import {
   abortSockets,
@@ -36,6 +37,7 @@ export class RealNatsRelay implements NatsRelay {
   private readonly signal: AbortSignal;
   private readonly pidsOf: RelayOptions['pidsOf'];
   private readonly proxy = new IsolationProxy();
+  private readonly subscribers = new Set<(uid: string) => void>();
   private readonly listeners = new Map<number, Promise<void>>();
   /** Open connections and their source addresses. */
   private readonly sockets = new Map<Socket, string>();
@@ -48,6 +50,9 @@ export class RealNatsRelay implements NatsRelay {
   constructor({ hasBridge, pidsOf, signal }: RelayOptions) {
     this.pidsOf = pidsOf;
     this.signal = signal;
+    this.proxy.onSubscribed = (uid) => {
+      for (const listener of this.subscribers) listener(uid);
+    };
     this.podCIDR = hasBridge ? new Promise((resolve) => (this.setPodCidr = resolve)) : undefined;
     signal.addEventListener('abort', () => {
       for (const socket of this.sockets.keys()) socket.destroy();
@@ -89,6 +94,15 @@ export class RealNatsRelay implements NatsRelay {
 
   release(uid: string): void {
     this.proxy.release(uid);
+  }
+
+  async traffic(): Promise<ReadonlyMap<string, PodTraffic>> {
+    return this.proxy.traffic();
+  }
+
+  onSubscribed(listener: (uid: string) => void): () => void {
+    this.subscribers.add(listener);
+    return () => void this.subscribers.delete(listener);
   }
 
   async connectionsOf({ ips, pid, cgroup }: ConnectedPod, urls: readonly string[]): Promise<NatsConnections> {

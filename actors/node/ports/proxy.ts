@@ -1,6 +1,7 @@
 // The Service routes of one node, and the port that installs them on the computer. Their addresses and names are
 // already validated and safe to use in packet filter rules.
 import type { PodCredential } from '../../../schemas/protocols/nats-identity.ts';
+import type { PodTraffic } from '../../../schemas/protocols/nats-traffic.ts';
 
 /** The address and port of one endpoint, usually a pod. */
 export interface Target {
@@ -102,6 +103,16 @@ export interface NatsRelay {
   isolate?(uid: string, credential: PodCredential): Promise<PodCredential>;
   /** Forgets the pod's credential, if it has one. */
   release?(uid: string): void;
+  /**
+   * The counts of the isolated pods, by UID. Rejects while the proxy does not run.
+   * @internal
+   */
+  traffic?(): Promise<ReadonlyMap<string, PodTraffic>>;
+  /**
+   * Calls `listener` after a pod's open subscriptions or consumers may have changed. Returns a function that ends this.
+   * @internal
+   */
+  onSubscribed?(listener: (uid: string) => void): () => void;
   /**
    * Finds the pod's connections to these URLs. Errors: `SETUP`. Without this method, the servers close a connection
    * when its credential expires, and any change of the access revokes that credential.
