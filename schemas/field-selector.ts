@@ -49,11 +49,18 @@ export function matchesFields(
   state?: unknown,
   version = 1,
 ): boolean {
-  const textOf = (field: string) => (field === RECORD_VERSION ? String(version) : fieldText(object, field));
-  return selector.every(
-    ({ field, equal, value }) =>
-      (field === STATE ? isInState(state, value) : textOf(field) === value) === equal,
-  );
+  return selector.every((term) => holdsFor(term, fieldValue(term.field, object, state, version)));
+}
+
+/** What a requirement on this field is compared with: the state, or else a text. */
+export function fieldValue(field: string, object: KubeObject, state: unknown, version: number): unknown {
+  if (field === STATE) return state;
+  return field === RECORD_VERSION ? String(version) : fieldText(object, field);
+}
+
+/** `found` is the result of {@link fieldValue}. */
+export function holdsFor({ field, equal, value }: FieldRequirement, found: unknown): boolean {
+  return (field === STATE ? isInState(found, value) : found === value) === equal;
 }
 
 /** As xstate's `matches`: `shipping` matches every state inside it, and `shipping.packed` one of them. */

@@ -1,10 +1,7 @@
 // Looks up the objects of one kind in one namespace. The index of a kind is built at its first use, and keeps the
 // kind in the view. For a user's kind, first call `view.idle.load`.
-import { idOfKey } from '../../messaging/identity.ts';
-import { ViewIndex } from '../resources/index.ts';
+import { namespaceIndex } from '../resources/index.ts';
 import type { EntryOf, View } from '../runtime/index.ts';
-
-const indexes = new Map<string, ViewIndex>();
 
 export function entriesIn<Plural extends string>(
   view: View,
@@ -12,8 +9,7 @@ export function entriesIn<Plural extends string>(
   namespace: string,
 ): EntryOf<Plural>[] {
   if (view.count(plural) === 0) return [];
-  if (!indexes.has(plural)) indexes.set(plural, new ViewIndex(plural, ({ key }) => [idOfKey(key).namespace]));
-  return [...indexes.get(plural)!.get(view, namespace).values()] as EntryOf<Plural>[];
+  return [...namespaceIndex(plural).get(view, namespace).values()] as EntryOf<Plural>[];
 }
 
 /** Sorted by name, so the order is the same on every host. */

@@ -38,7 +38,7 @@ function usageVerb<Plural extends 'pods' | 'nodes'>(
 ): ActorDefinition['usage'] {
   return async (host, id, options) => {
     await host.view.freshness.confirm();
-    const objects = selectEntries(host.view, kind.plural, parseListCriteria(kind, id.namespace, options))
+    const objects = selectEntries(host.view, kind, parseListCriteria(kind, id.namespace, options))
       .map(({ record }) => record.object)
       .filter(({ metadata }) => id.name === '' || metadata.name === id.name);
     if (id.name !== '' && objects.length === 0) throw notFound(id);

@@ -4,7 +4,7 @@ export { decodeMutated, type PendingRequest, runPhase } from './admission/chain.
 export { checkCreation } from './admission/creation.ts';
 export { findObject, forbidden } from './admission/objects.ts';
 export { paced } from './admission/pacing.ts';
-export { matchesCriteria, parseListCriteria, selectEntries } from './api/listing.ts';
+export { matchesCriteria, parseListCriteria } from './api/listing.ts';
 export { generatedName } from './api/naming.ts';
 export { MAX_EVENT_BATCH } from './api/node-events.ts';
 export type { ClusterNetworks, ClusterShape } from './api/node-request-handler.ts';
@@ -13,6 +13,7 @@ export { finalizeRefusal } from './api/refusals.ts';
 export type { ObservedRequest, RequestObserverHost } from './api/request-observer.ts';
 export { apiOptionsOf, READ_VERBS, streamErrorHeaders } from './api/requests.ts';
 export { replicasPatch, scaleOf } from './api/scale.ts';
+export { selectEntries } from './api/selection.ts';
 export { BATCH_BYTES, fanOutPauseMs } from './api/watch-events.ts';
 export { withJsonBody, withPacedJsonBody } from './api/yaml-body.ts';
 export {
@@ -101,7 +102,7 @@ export { readModel } from './reconcile/read-model.ts';
 export { POSTPONE_MS } from './reconcile/reconciler.ts';
 export { ownedKinds, reconciledKinds, watchedKinds } from './reconcile/related-kinds.ts';
 export { controlledEntries } from './reconcile/relations.ts';
-export { summarize, ViewIndex } from './reconcile/view-index.ts';
+export { namespaceIndex, summarize, ViewIndex } from './reconcile/view-index.ts';
 export { type Processed, WorkQueue } from './reconcile/work-queue.ts';
 export {
   createObject,

@@ -1,4 +1,4 @@
-// Selects the objects of a list or watch by namespace, labels and fields. Selectors are never ignored, because a list
+// The criteria of a list or watch: namespace, labels and fields. Selectors are never ignored, because a list
 // with extra objects would make a pruning client delete them.
 
 import { keyOf, toToken } from '../../../messaging/identity.ts';
@@ -13,7 +13,7 @@ import {
   parseSelector,
   type Selector,
 } from '../../../schemas/selector.ts';
-import type { ActorRecord, EntryOf } from '../../runtime/index.ts';
+import type { ActorRecord } from '../../runtime/index.ts';
 import type { Show } from '../upgrades/shown-records.ts';
 
 const MAX_NAME_LENGTH = 253;
@@ -84,21 +84,4 @@ export function isRecentEnough(
 
 export function inNamespace(key: string, namespace: string): boolean {
   return namespace === '' || key.startsWith(`${toToken(namespace)}.`, key.indexOf('.') + 1);
-}
-
-/** The matching objects in key order. Values are decoded only for selectors. */
-export function selectEntries<Plural extends string>(
-  source: { all(plural: NoInfer<Plural>): Iterable<EntryOf<NoInfer<Plural>>> },
-  plural: Plural,
-  criteria: ListCriteria,
-): EntryOf<Plural>[] {
-  const found: EntryOf<Plural>[] = [];
-  const hasSelector = criteria.labels !== undefined || criteria.fields !== undefined;
-  const prefix = criteria.namespace === '' ? '' : `${plural}.${toToken(criteria.namespace)}.`;
-  for (const entry of source.all(plural)) {
-    if (!entry.key.startsWith(prefix) || !isRecentEnough(entry, criteria)) continue;
-    if (!hasSelector || matchesCriteria(entry.record, criteria)) found.push(entry);
-    entry.compact();
-  }
-  return found.sort((left, right) => (left.key < right.key ? -1 : 1));
 }

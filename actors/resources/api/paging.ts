@@ -8,7 +8,8 @@ import type { View, ViewEntry } from '../../runtime/index.ts';
 import type { Snapshot } from '../history/view-history.ts';
 import { shownEntry } from '../upgrades/shown-records.ts';
 import { encodeItems, ITEM_BYTES, type ItemOptions } from './list-items.ts';
-import { type ListCriteria, selectEntries } from './listing.ts';
+import type { ListCriteria } from './listing.ts';
+import { selectEntries } from './selection.ts';
 
 const CACHE_BYTES = 32 * 1024 * 1024;
 const CACHED_LISTS = 256;
@@ -70,7 +71,7 @@ export class Pager {
           `too old resource version: ${revision} (the continue token has expired)`,
         );
     }
-    const keys = cached?.keys ?? selectEntries(snapshot, kind.plural, criteria).map(({ key }) => key);
+    const keys = cached?.keys ?? selectEntries(view, kind, criteria, snapshot.replaced).map(({ key }) => key);
     // The snapshot is valid only in this turn, but its entries do not change.
     const { entries, end } = entriesOfPage(snapshot, keys, request);
     const wasSynced = view.isSynced;

@@ -4,10 +4,9 @@ import type { Clock, Timer } from '../../../messaging/ports.ts';
 import { asServed } from '../../../schemas/kind.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { Change } from '../../runtime/index.ts';
+import type { Change, ViewEntry } from '../../runtime/index.ts';
 import { presentRecord, withResourceVersion } from '../definition/stored-objects.ts';
 import { withImpliedManager } from '../verbs/ownership/update.ts';
-import { isRecentEnough, type ListCriteria, matchesCriteria } from './listing.ts';
 import { storedJson } from './stored-object.ts';
 
 export type ChangeType = 'ADDED' | 'MODIFIED' | 'DELETED';
@@ -30,20 +29,14 @@ const MAX_PAUSE_MS = 100;
 const NEWLINE = Uint8Array.of(10);
 const CLOSE_BRACE = Uint8Array.of(125);
 
-/** The event type for a watcher with these criteria; undefined if it gets no event for the change. */
-export function watchEventType({ now, before }: Change, criteria: ListCriteria): ChangeType | undefined {
+/** The event type for a watcher with this selector; undefined if it gets no event for the change. */
+export function watchEventType(
+  { now, before }: Change,
+  isSelected: (entry: ViewEntry) => boolean,
+): ChangeType | undefined {
   // Only the actor's own state has changed.
   if (now && before && now.objectRevision <= before.revision) return undefined;
-  const hasSelector = criteria.labels !== undefined || criteria.fields !== undefined;
-  const isIn =
-    now !== undefined &&
-    isRecentEnough(now, criteria) &&
-    (!hasSelector || matchesCriteria(now.record, criteria));
-  const wasIn =
-    before !== undefined &&
-    isRecentEnough(before, criteria) &&
-    (!hasSelector || matchesCriteria(before.record, criteria));
-  return changeType(wasIn, isIn);
+  return changeType(before !== undefined && isSelected(before), now !== undefined && isSelected(now));
 }
 
 /** The event type for an object that matched a watch before a change, after it, or both. */

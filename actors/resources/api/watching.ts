@@ -12,14 +12,14 @@ import type { Subjects } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { Change, PastChange, View } from '../../runtime/index.ts';
-import { presentRecord } from '../definition/stored-objects.ts';
+import type { Change, PastChange, View, ViewEntry } from '../../runtime/index.ts';
 import { changesSince } from '../history/view-history.ts';
 import { shownEntry } from '../upgrades/shown-records.ts';
 import { truncateWarnings } from '../verbs/result-headers.ts';
 import { ConversionQueue } from './conversion-queue.ts';
 import type { FactFeed } from './fact-feed.ts';
-import { inNamespace, type ListCriteria, matchesConverted, selectEntries, selectedKey } from './listing.ts';
+import { inNamespace, type ListCriteria, matchesConverted, selectedKey } from './listing.ts';
+import { selectEntries, selectorOf } from './selection.ts';
 import type { CurrentRead } from './upgraded-reads.ts';
 import {
   type ChangeType,
@@ -75,6 +75,9 @@ class WatchSender {
   private readonly conversionQueue: ConversionQueue | undefined;
   /** Set if the client accepts batches. */
   private readonly batch: EventBatch | undefined;
+  private readonly isSelected: (entry: ViewEntry) => boolean;
+  /** The key of the only object that can match, if the criteria name one. */
+  private readonly only: string | undefined;
   private sent = 0;
   private hasWarned = false;
   /** The messages of this watch that wait in the output. */
@@ -82,6 +85,8 @@ class WatchSender {
 
   constructor(request: WatchRequest) {
     this.request = request;
+    this.isSelected = selectorOf(request.criteria);
+    this.only = selectedKey(request.kind, request.criteria);
     const { convertAll } = request.kind;
     this.conversionQueue =
       convertAll && new ConversionQueue(convertAll, ({ code, message }) => this.fail(code, message));
@@ -188,21 +193,21 @@ class WatchSender {
       view.onGap(() => this.fail('GONE', 'too old resource version: the host has missed changes')),
     );
     let revision = typeof from === 'number' ? from : view.revision;
-    for (const entry of from === 'objects' ? selectEntries(view, kind.plural, criteria) : []) {
+    for (const entry of from === 'objects' ? selectEntries(view, kind, criteria) : []) {
       while (this.isFull) await this.waitForRoom();
       if (!this.isOpen) return;
-      this.send('ADDED', presentRecord(criteria.show?.(entry.record) ?? entry.record, entry.revision));
+      const now = shownEntry(entry, criteria.show);
+      this.sendEvent('ADDED', { key: now.key, revision: now.revision, now, before: undefined });
       entry.compact();
     }
     if (typeof from !== 'number') this.send('BOOKMARK', bookmark(kind, revision, from === 'objects'));
-    const only = selectedKey(kind, criteria);
     while (this.isOpen && revision < view.revision) {
       const changes = changesSince(
         view,
         kind,
         revision,
         clock.monotonic(),
-        ({ key }) => key === (only ?? key),
+        ({ key }) => key === (this.only ?? key),
       );
       revision = view.revision;
       for (const change of changes) {
@@ -226,20 +231,22 @@ class WatchSender {
   }
 
   private sendChange(stored: Change): void {
-    const { criteria, kind } = this.request;
-    const { show } = criteria;
-    if (!inNamespace(stored.key, criteria.namespace) || !this.isOpen) return;
+    const { namespace, show } = this.request.criteria;
+    if (!(this.only ? stored.key === this.only : inNamespace(stored.key, namespace)) || !this.isOpen) return;
     try {
       const change = show
         ? { ...stored, now: shownEntry(stored.now, show), before: shownEntry(stored.before, show) }
         : stored;
-      const type = watchEventType(change, criteria);
-      if (!type) return;
-      if (this.conversionQueue) this.send(type, watchEventObject(change, type), change.before?.record.object);
-      else this.publish(type, (forGateway) => encodeChange(change, type, kind, forGateway));
+      const type = watchEventType(change, this.isSelected);
+      if (type) this.sendEvent(type, change);
     } catch (error) {
       this.fail('UNAVAILABLE', `an event could not be sent: ${String(error)}`);
     }
+  }
+
+  private sendEvent(type: ChangeType, change: Change): void {
+    if (this.conversionQueue) this.send(type, watchEventObject(change, type), change.before?.record.object);
+    else this.publish(type, (forGateway) => encodeChange(change, type, this.request.kind, forGateway));
   }
 
   private send(type: ChangeType | 'BOOKMARK', object: KubeObject, before?: KubeObject): void {

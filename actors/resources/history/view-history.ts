@@ -36,7 +36,7 @@ export class Snapshot {
   readonly kind: Kind;
   readonly revision: number;
   /** The old value of each key that has changed since; undefined if it did not exist. */
-  private readonly replaced = new Map<string, ViewEntry | undefined>();
+  readonly replaced = new Map<string, ViewEntry | undefined>();
 
   /** Errors: `GONE`. */
   constructor(view: View, kind: Kind, revision: number, nowMs: number) {
@@ -50,10 +50,5 @@ export class Snapshot {
 
   get(key: string): ViewEntry | undefined {
     return this.replaced.has(key) ? this.replaced.get(key) : this.view.get(key);
-  }
-
-  *all(): Iterable<ViewEntry> {
-    for (const entry of this.view.all(this.kind.plural)) if (!this.replaced.has(entry.key)) yield entry;
-    for (const entry of this.replaced.values()) if (entry) yield entry;
   }
 }

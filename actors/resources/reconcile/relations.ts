@@ -18,7 +18,7 @@ import {
   schemaOf,
   type Watch,
 } from '../definition/watch.ts';
-import { summarize, ViewIndex } from './view-index.ts';
+import { labelsIn, summarize, ViewIndex } from './view-index.ts';
 
 export interface Relation {
   /** The plural of the watched kind. */
@@ -31,7 +31,6 @@ export interface Relation {
 }
 
 const controllerIn = summarize(({ record }) => controllerOf(record.object));
-const labelsIn = summarize(({ record }) => record.object.metadata.labels ?? {});
 
 export function ownerRelation(own: Kind, owns: Owns): Relation {
   const { kind, summary }: KindWatch = 'plural' in owns ? { kind: owns } : owns;

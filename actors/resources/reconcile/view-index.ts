@@ -1,5 +1,6 @@
 // Secondary indexes over a view, and cached summaries of its entries. Both are declared once in a module and hold
 // their data per view, from the first use on, so an index that no actor reads costs nothing.
+import { idOfKey } from '../../../messaging/identity.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { EntryOf, View, ViewEntry } from '../../runtime/index.ts';
 
@@ -11,6 +12,8 @@ export function summarize<T, Own = KubeObject>(read: (entry: ViewEntry<Own>) => 
   return (entry) => (entry as ViewEntry<Own>).summary(read);
 }
 
+export const labelsIn = summarize(({ record }) => record.object.metadata.labels ?? {});
+
 type Terms = Map<string, Map<string, ViewEntry>>;
 
 const NONE: ReadonlyMap<string, ViewEntry> = new Map();
@@ -21,9 +24,14 @@ export class ViewIndex<Plural extends string = string> {
   private readonly plural: string;
   private readonly built = new WeakMap<View, Terms>();
 
-  constructor(plural: Plural, termsOf: (entry: EntryOf<Plural>) => readonly string[]) {
+  /** The terms of each entry are cached, unless `termsOf` reads only its key and its summaries. */
+  constructor(
+    plural: Plural,
+    termsOf: (entry: EntryOf<Plural>) => readonly string[],
+    { readsRecord = true } = {},
+  ) {
     this.plural = plural;
-    this.termsOf = summarize(termsOf);
+    this.termsOf = readsRecord ? summarize(termsOf) : (entry) => termsOf(entry as EntryOf<Plural>);
   }
 
   /** The entries under a term, by key. */
@@ -47,4 +55,12 @@ export class ViewIndex<Plural extends string = string> {
     this.built.set(view, index);
     return index;
   }
+}
+
+const byNamespace = new Map<string, ViewIndex>();
+
+export function namespaceIndex(plural: string): ViewIndex {
+  if (!byNamespace.has(plural))
+    byNamespace.set(plural, new ViewIndex(plural, ({ key }) => [idOfKey(key).namespace], { readsRecord: false }));
+  return byNamespace.get(plural)!;
 }
