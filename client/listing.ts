@@ -1,6 +1,7 @@
 // Reads a complete list by joining its pages. If the snapshot expires between two pages, the list restarts.
 
-import { HEADER } from '../messaging/envelope.ts';
+import { type BatchForm, formName } from '../messaging/batch-form.ts';
+import { decode, HEADER } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
 import type { Options } from '../messaging/verb-options.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
@@ -25,8 +26,9 @@ interface Pages<Page> {
   readonly warnings: readonly string[];
 }
 
-/** Each page is a JSON array as the Kubernetes API sends it, or decoded if the host did not send a batch. */
-export type ListBatches = Pages<Uint8Array | KubeObject[]>;
+/** As the Kubernetes API sends it, or decoded if the host did not send a batch in the requested form. */
+export type BatchPage = Uint8Array | KubeObject[];
+export type ListBatches = Pages<BatchPage>;
 
 /**
  * With a `limit`, reads one page. Errors: `GONE` if the requested snapshot has expired, or if one expired in every
@@ -57,17 +59,36 @@ export async function readBatches(
   requester: Requester,
   id: ActorId,
   options: Options,
+  form: BatchForm,
   signal?: AbortSignal,
   limiter?: PageLimiter,
 ): Promise<ListBatches> {
   const { metadata, pages, warnings } = await readPages(
     requester,
-    { verb: 'list', id, acceptsBatch: true },
+    { verb: 'list', id, acceptsBatch: formName(form) || true },
     options,
     signal,
     limiter,
   );
-  return { metadata, warnings, pages: pages.map(({ batch, value }) => batch ?? (value as ObjectList).items) };
+  return { metadata, warnings, pages: pages.map((page) => itemsOf(page, form)) };
+}
+
+/** Like {@link readBatches}, but one page, of any size. */
+export async function readBatch(
+  requester: Requester,
+  id: ActorId,
+  options: Options,
+  form: BatchForm,
+): Promise<{ readonly metadata: ObjectList['metadata']; readonly items: BatchPage }> {
+  const page = await callApi(requester, { verb: 'list', id, options, acceptsBatch: formName(form) || true });
+  return { metadata: metadataOf(page), items: itemsOf(page, form) };
+}
+
+/** A host that does not know the form sends an array of whole objects. */
+function itemsOf({ batch, headers, value }: ApiResponse, form: BatchForm): BatchPage {
+  if (!batch) return (value as ObjectList).items;
+  const { form: sent = '' } = JSON.parse(headers[HEADER.batch]!);
+  return sent === formName(form) ? batch : (decode(batch) as KubeObject[]);
 }
 
 async function readPages(
@@ -105,5 +126,7 @@ async function readPages(
 }
 
 function metadataOf({ batch, headers, value }: ApiResponse): ObjectList['metadata'] {
-  return batch ? JSON.parse(headers[HEADER.batch]!) : (value as ObjectList).metadata;
+  if (!batch) return (value as ObjectList).metadata;
+  const { form: _form, ...metadata } = JSON.parse(headers[HEADER.batch]!);
+  return metadata;
 }

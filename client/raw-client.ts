@@ -1,6 +1,7 @@
 // The low-level client of the NATS API: any verb with its options, replies with their warnings, and the retained
 // changes after a revision. Only the Client's watch relists automatically.
 
+import type { BatchForm } from '../messaging/batch-form.ts';
 import { type ActorId, fromToken } from '../messaging/identity.ts';
 import type { Options } from '../messaging/verb-options.ts';
 import { definitionKind } from '../schemas/custom/definition.ts';
@@ -93,10 +94,11 @@ export class RawClient {
   listBatches(
     id: ActorId,
     options: Options,
+    form: BatchForm,
     signal?: AbortSignal,
     limiter?: PageLimiter,
   ): Promise<ListBatches> {
-    return readBatches(this.#requester, id, options, signal, limiter);
+    return readBatches(this.#requester, id, options, form, signal, limiter);
   }
 
   /**

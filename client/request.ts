@@ -55,8 +55,8 @@ export interface ApiRequest {
   readonly id: ActorId;
   readonly body?: unknown;
   readonly options?: object;
-  /** @internal */
-  readonly acceptsBatch?: boolean;
+  /** @internal For a list it can be the name of a form. */
+  readonly acceptsBatch?: boolean | string;
   /** For an event: the reply needs no body, so the event can share a commit with later ones. */
   readonly isMinimal?: boolean;
   /** @internal For an event that only reads: it does not wait for earlier ones, and no request ID is stored for it. */
@@ -81,14 +81,14 @@ const EMPTY = new Uint8Array(0);
 export function requestHeaders(
   requester: Requester,
   options: object | undefined,
-  acceptsBatch = false,
+  acceptsBatch: boolean | string = false,
 ): Record<string, string> {
   const { random, onBehalfOf, sender = 'client' } = requester;
   const headers: Record<string, string> = { [HEADER.id]: random.uuid(), [HEADER.from]: sender };
   if (onBehalfOf) headers[HEADER.user] = userHeader(onBehalfOf);
   const traceparent = requester.traceparent?.();
   if (traceparent) headers[HEADER.traceparent] = traceparent;
-  if (acceptsBatch) headers[HEADER.batch] = '1';
+  if (acceptsBatch) headers[HEADER.batch] = acceptsBatch === true ? '1' : acceptsBatch;
   if (options) checkEncodable(options);
   if (options && ('asOf' in options || 'since' in options)) checkPoint(options);
   const text = options && JSON.stringify(options);

@@ -56,13 +56,14 @@ async function listPage(
   representation: Representation,
 ): Promise<JsonResponse> {
   const options = listOptionsOf(request.query);
-  if (!representation.isPlain) {
+  if (!representation.form) {
     const { list, warnings } = await client.raw.list(id, options, request.signal, request.limiter);
     return { value: representation.list(list), warnings };
   }
   const { metadata, pages, warnings } = await client.raw.listBatches(
     id,
     options,
+    representation.form,
     request.signal,
     request.limiter,
   );

@@ -3,6 +3,7 @@
 
 import { withImpliedManager } from '../../actors/resources/index.ts';
 import type { WatchEvent } from '../../client/index.ts';
+import { type BatchForm, metadataOnly } from '../../messaging/batch-form.ts';
 import { type Kind, listKindOf } from '../../schemas/kind.ts';
 import { BUILT_IN } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -16,8 +17,8 @@ export interface ListContent {
 }
 
 export interface Representation {
-  /** Objects are returned unchanged, so a host's bytes can be forwarded. */
-  readonly isPlain?: boolean;
+  /** Set if a host can send the objects in this representation, so that its bytes can be forwarded. */
+  readonly form?: BatchForm;
   object(object: KubeObject): unknown;
   list(list: ListContent): unknown;
   /** Formats a watch event. Must be called in event order. */
@@ -39,10 +40,10 @@ export function representationFor(
   const as = requestedForm(request);
   if (as === 'Table') return tableRepresentation(request, kind);
   if (as === 'PartialObjectMetadata' || as === 'PartialObjectMetadataList')
-    return withManagedFields(METADATA, kind);
+    return Object.assign(withManagedFields(METADATA, kind), { form: { isMetadata: true } });
   if (omitsItemTypes && BUILT_IN.of(kind))
     return withManagedFields(plainRepresentation(kind, withoutType), kind);
-  return Object.assign(withManagedFields(plainRepresentation(kind), kind), { isPlain: true });
+  return Object.assign(withManagedFields(plainRepresentation(kind), kind), { form: {} });
 }
 
 /** Adds the managedFields that are implied and not stored. */
@@ -56,7 +57,7 @@ function withManagedFields(representation: Representation, kind: Kind): Represen
 }
 
 const METADATA: Representation = {
-  object: ({ metadata }) => ({ ...META, kind: 'PartialObjectMetadata', metadata }),
+  object: metadataOnly,
   list: ({ metadata, items }) => {
     return { ...META, kind: 'PartialObjectMetadataList', metadata, items: items.map(METADATA.object) };
   },
@@ -95,4 +96,9 @@ function plainRepresentation(kind: Kind, itemOf?: (object: KubeObject) => object
     }),
     event: ({ type, object }) => ({ type, object }),
   };
+}
+
+/** A watch event as it is sent. */
+export function lineOf(value: unknown): string {
+  return `${JSON.stringify(value)}\n`;
 }

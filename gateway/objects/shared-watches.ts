@@ -1,10 +1,10 @@
-// Lets the watchers of one tenant that have equal criteria share one watch of the NATS API.
+// Lets the watchers of one tenant that have equal criteria and representations share one watch of the NATS API.
 //
 // Each watcher starts with a watch of its own, so a host checks its start revision and sends what it has missed. Two
 // watches with equal criteria that have reached the same revision have the same future, so one of them then takes over
 // the watchers of the other. Authorization, timeouts and the limit of unread bytes belong to each watcher's request.
 import { type FlowControl, tenantOf } from '../../actors/flow-control/flow-control.ts';
-import { BATCH_BYTES, fanOutPauseMs, withImpliedManager } from '../../actors/resources/index.ts';
+import { BATCH_BYTES, fanOutPauseMs } from '../../actors/resources/index.ts';
 import type { WatchEvent } from '../../client/index.ts';
 import type { ChangesCriteria, RawClient } from '../../client/raw-client.ts';
 import type { WatchBatch } from '../../client/watch-stream.ts';
@@ -12,6 +12,7 @@ import type { Timer } from '../../messaging/ports.ts';
 import { ABORTED } from '../../messaging/shared-abort.ts';
 import { ADMINISTRATOR } from '../../schemas/access/user.ts';
 import type { Kind } from '../../schemas/kinds.ts';
+import { lineOf, type Representation } from './representation.ts';
 import type { Target } from './target.ts';
 
 /** The most bytes and watchers that are written to without looking at the clock. */
@@ -60,17 +61,25 @@ export class SharedWatches {
     raw: RawClient,
     { kind, id }: Target,
     criteria: ChangesCriteria,
+    representation: Representation,
     watcher: Watcher,
   ): Promise<void> {
     if (watcher.signal.aborted) return;
     const tenant = tenantOf(raw.requester.onBehalfOf ?? ADMINISTRATOR);
     const { labelSelector, fieldSelector } = criteria;
     // A watch keeps the schema that a custom kind had at its start.
-    const key = JSON.stringify([tenant, id, kind.revision, labelSelector, fieldSelector]);
+    const key = JSON.stringify([
+      tenant,
+      id,
+      kind.revision,
+      labelSelector,
+      fieldSelector,
+      representation.form,
+    ]);
     const watch = new SharedWatch(this, tenant, key);
     const ended = watch.add(watcher);
     const signal = watch.closed.signal;
-    void watch.read(raw.changeBatches(id, { ...criteria, signal }), kind);
+    void watch.read(raw.changeBatches(id, { ...criteria, signal }), kind, representation);
     await ended;
   }
 
@@ -118,12 +127,16 @@ class SharedWatch {
   }
 
   /** Never rejects. */
-  async read(events: AsyncIterable<WatchEvent | WatchBatch>, kind: Kind): Promise<void> {
+  async read(
+    events: AsyncIterable<WatchEvent | WatchBatch>,
+    kind: Kind,
+    representation: Representation,
+  ): Promise<void> {
     let failure: unknown;
     try {
       for await (const event of events) {
         if (this.members.size === 0) break;
-        const { lines, resourceVersion } = event.type === 'BATCH' ? event : asBatch(event, kind);
+        const { lines, resourceVersion } = asBatch(event, representation);
         // Events that expire are all deleted at the latest revision, so it does not identify a place in their stream.
         const position = kind.plural === 'events' ? '' : `${resourceVersion} ${this.key}`;
         if (!this.receive(lines, event.type === 'BOOKMARK')) break;
@@ -236,8 +249,16 @@ class SharedWatch {
   }
 }
 
-/** Bookmarks and large objects arrive as single events. */
-function asBatch({ type, object }: WatchEvent, kind: Kind): WatchBatch {
-  const lines = Buffer.from(`${JSON.stringify({ type, object: withImpliedManager(object, kind) })}\n`);
-  return { type: 'BATCH', lines, resourceVersion: object.metadata.resourceVersion! };
+/** Bookmarks and large objects arrive as single events, and a batch has whole objects. */
+function asBatch(event: WatchEvent | WatchBatch, representation: Representation): WatchBatch {
+  const format = (one: WatchEvent) => lineOf(representation.event(one));
+  if (event.type !== 'BATCH')
+    return {
+      type: 'BATCH',
+      lines: Buffer.from(format(event)),
+      resourceVersion: event.object.metadata.resourceVersion!,
+    };
+  if (!representation.form?.isMetadata) return event;
+  const lines = Buffer.from(event.lines).toString().split('\n').slice(0, -1);
+  return { ...event, lines: Buffer.from(lines.map((line) => format(JSON.parse(line))).join('')) };
 }

@@ -1,5 +1,6 @@
 // Renders objects as rows of a `meta.k8s.io/v1 Table`, which `kubectl get` requests and prints.
 
+import { metadataOnly } from '../../messaging/batch-form.ts';
 import { allColumnsOf } from '../../schemas/columns/columns.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -40,11 +41,7 @@ export function tableOf(
       // Cells are not truncated, as in Kubernetes. The client shortens long values.
       cells: columns.map(({ cell }) => cell(object, nowMs, true)),
       ...(includeObject === 'Object' && { object }),
-      ...(includeObject === 'Metadata' && { object: metadataOf(object) }),
+      ...(includeObject === 'Metadata' && { object: metadataOnly(object) }),
     })),
   };
-}
-
-function metadataOf({ metadata }: KubeObject): object {
-  return { kind: 'PartialObjectMetadata', apiVersion: 'meta.k8s.io/v1', metadata };
 }

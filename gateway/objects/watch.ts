@@ -1,10 +1,12 @@
 // The watch verb: streams the existing objects, if requested, and then every change, as JSON lines. A watch ends when
 // it times out, when the client stops reading, or when the cluster is unreachable for too long. Clients then resume it.
 import type { Client, ObjectList, WatchEvent } from '../../client/index.ts';
+import { type BatchPage, readBatch } from '../../client/listing.ts';
 import { RawClient } from '../../client/raw-client.ts';
 import type { ActorId } from '../../messaging/identity.ts';
 import type { Clock, Random } from '../../messaging/ports.ts';
 import { ABORTED } from '../../messaging/shared-abort.ts';
+import type { Options } from '../../messaging/verb-options.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -14,7 +16,7 @@ import type { GatewayLimits } from '../limits.ts';
 import { booleanParam, integerParam, resourceVersionOf, selectorsOf } from '../query.ts';
 import type { GatewayRequest } from '../request.ts';
 import { type StreamingResponse, statusResponse } from '../responses.ts';
-import { representationFor } from './representation.ts';
+import { lineOf, type Representation, representationFor } from './representation.ts';
 import type { SharedWatches } from './shared-watches.ts';
 import type { Target } from './target.ts';
 
@@ -44,11 +46,12 @@ export async function watchObjects(
   const durationMs = seconds > 0 ? seconds * 1_000 : limits.watchMs * (1 + random.next());
   const allowsBookmarks = booleanParam(query, 'allowWatchBookmarks') ?? false;
   const representation = representationFor(request, kind);
+  const readPage = pageReader(client, id, query, representation);
   limiter?.openStream();
   await limiter?.beforePage();
   // The start revision is fixed before the response starts, so a write that follows the response headers is never
   // missed.
-  const start = await resolveWatchStart(client, id, query);
+  const start = await resolveWatchStart(readPage, client, id, query);
   const { resourceVersion } = start;
   const hasNodeLeases = includesNodeLeases(id);
   if (hasNodeLeases && start.page)
@@ -63,9 +66,9 @@ export async function watchObjects(
       request.signal.addEventListener('abort', stop);
       if (request.signal.aborted) stop();
       try {
-        for await (const object of existingObjects(client, id, query, start)) {
+        for await (const lines of initialEvents(readPage, start, representation)) {
           if (stopped.signal.aborted) return;
-          await stream.send(lineOf(representation.event({ type: 'ADDED', object })));
+          await stream.send(lines);
         }
         limiter?.releasePage();
         if (start.sendsInitialEndBookmark)
@@ -75,11 +78,11 @@ export async function watchObjects(
           if (event.type !== 'BOOKMARK' || allowsBookmarks) stream.push(lineOf(representation.event(event)));
         };
         if (hasNodeLeases) return await watchLeases(world.nodeLeases, request, id, criteria, send);
-        if (representation.isPlain) {
+        if (representation.form) {
           // The request's client is closed with the request, which a shared watch can outlast.
           const requester = { ...world.client.raw.requester, onBehalfOf: client.raw.requester.onBehalfOf };
           const watcher = { allowsBookmarks, signal: stopped.signal, push: stream.push };
-          await world.watches.follow(new RawClient(requester), target, criteria, watcher);
+          await world.watches.follow(new RawClient(requester), target, criteria, representation, watcher);
         } else for await (const event of client.raw.changes(id, criteria)) send(event);
       } catch (error) {
         // The headers are already sent, so an error can be reported only as an event.
@@ -94,18 +97,44 @@ export async function watchObjects(
   };
 }
 
+interface Page {
+  readonly metadata: ObjectList['metadata'];
+  /** Bytes are lines of ADDED events. */
+  readonly items: BatchPage;
+}
+
+type PageReader = (options: Options) => Promise<Page>;
+
+function pageReader(
+  { raw }: Client,
+  id: ActorId,
+  query: URLSearchParams,
+  { form }: Representation,
+): PageReader {
+  return async (position) => {
+    const options = { ...selectorsOf(query), ...position };
+    if (form) return readBatch(raw.requester, id, options, { ...form, isEvents: true });
+    return (await raw.ask('list', id, { options })).value as ObjectList;
+  };
+}
+
 interface WatchStart {
   /** Changes after this revision follow. */
   readonly resourceVersion: string;
   /** The next page of existing objects to send. */
-  page?: ObjectList;
+  page?: Page;
   /** Existing objects that are not stored. */
   derived?: readonly KubeObject[];
   /** Whether a bookmark marks the end of the existing objects. */
   readonly sendsInitialEndBookmark?: boolean;
 }
 
-async function resolveWatchStart({ raw }: Client, id: ActorId, query: URLSearchParams): Promise<WatchStart> {
+async function resolveWatchStart(
+  readPage: PageReader,
+  { raw }: Client,
+  id: ActorId,
+  query: URLSearchParams,
+): Promise<WatchStart> {
   const revision = resourceVersionOf(query);
   const sendInitialEvents = booleanParam(query, 'sendInitialEvents');
   const match = query.get('resourceVersionMatch');
@@ -114,8 +143,7 @@ async function resolveWatchStart({ raw }: Client, id: ActorId, query: URLSearchP
   }
   if (match && match !== 'NotOlderThan') throw invalidMatch('a watch supports only NotOlderThan');
   if (sendInitialEvents ?? !revision) {
-    const options = { ...selectorsOf(query), resourceVersion: revision };
-    const page = (await raw.ask('list', id, { options })).value as ObjectList;
+    const page = await readPage({ resourceVersion: revision });
     return {
       resourceVersion: page.metadata.resourceVersion,
       page,
@@ -134,28 +162,23 @@ function invalidMatch(reason: string): TroupeError {
 }
 
 /** Holds one page at a time, and fetches the next when the client has read it. */
-async function* existingObjects(
-  { raw }: Client,
-  id: ActorId,
-  query: URLSearchParams,
+async function* initialEvents(
+  readPage: PageReader,
   start: WatchStart,
-): AsyncGenerator<KubeObject> {
+  representation: Representation,
+): AsyncGenerator<string | Uint8Array> {
+  const added = (object: KubeObject) => lineOf(representation.event({ type: 'ADDED', object }));
   while (start.page) {
-    yield* start.page.items;
-    const options = { ...selectorsOf(query), continue: start.page.metadata.continue };
-    start.page = options.continue
-      ? ((await raw.ask('list', id, { options })).value as ObjectList)
-      : undefined;
+    const { items, metadata } = start.page;
+    if (Array.isArray(items)) for (const object of items) yield added(object);
+    else yield items;
+    start.page = metadata.continue ? await readPage({ continue: metadata.continue }) : undefined;
   }
   for (const object of start.derived ?? [])
-    yield { ...object, metadata: { ...object.metadata, resourceVersion: start.resourceVersion } };
+    yield added({ ...object, metadata: { ...object.metadata, resourceVersion: start.resourceVersion } });
 }
 
 function bookmark({ kind, apiVersion }: Kind, resourceVersion: string, annotations: Record<string, string>) {
   const metadata = { resourceVersion, annotations } as KubeObject['metadata'];
   return { type: 'BOOKMARK' as const, object: { kind, apiVersion, metadata } };
-}
-
-function lineOf(value: unknown): string {
-  return `${JSON.stringify(value)}\n`;
 }

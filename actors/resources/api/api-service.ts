@@ -2,6 +2,7 @@
 // writes to the actor's mailbox, reads to reads.ts, and streams to the node that runs the pod.
 
 import { asApiMessage } from '../../../messaging/actor-subjects.ts';
+import { requestedBatch } from '../../../messaging/batch-form.ts';
 import { asTroupeError, decode, encode, HEADER, respondError } from '../../../messaging/envelope.ts';
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import type { Bucket, Message, Subscription } from '../../../messaging/ports.ts';
@@ -324,7 +325,7 @@ export class ApiService {
     read?: CurrentRead,
   ): Promise<ApiReply> {
     const { kind, address, message, options } = request;
-    const acceptsBatch = message.headers[HEADER.batch] !== undefined;
+    const form = requestedBatch(message.headers);
     const given = {
       ...parseListCriteria(kind, address.namespace, options, address.name),
       show: read?.show,
@@ -335,7 +336,7 @@ export class ApiService {
     const indexed = isIndexed ? await this.indexedLists.page(kind, criteria, options, gated) : undefined;
     const reply = isPast
       ? { value: await this.pastReads.list(kind, criteria, options, start) }
-      : (indexed ?? (await this.reads.list(kind, criteria, options, acceptsBatch, gated)));
+      : (indexed ?? (await this.reads.list(kind, criteria, options, form, gated)));
     const page = reply.value as {
       items: KubeObject[];
       metadata: { remainingItemCount?: number; continue?: string; resourceVersion: string };
@@ -347,7 +348,7 @@ export class ApiService {
     if (criteria.convertedFields) delete page.metadata.remainingItemCount;
     const warning = read?.warning ?? (indexed && read?.indexWarning);
     const warned = withWarning(withDeprecationWarning(reply, kind), warning);
-    return acceptsBatch ? asBatch(warned, kind, this.options.host.world.bus.maxPayloadBytes) : asList(warned);
+    return form ? asBatch(warned, kind, form, this.options.host.world.bus.maxPayloadBytes) : asList(warned);
   }
 
   /** A `resourceVersion` at which the object itself did not change is treated like `asOf`. */

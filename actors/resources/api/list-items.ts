@@ -1,8 +1,8 @@
 // Encodes the objects of a page of a list, in slices, so that a large page does not block the host.
+import { type BatchForm, metadataOnly } from '../../../messaging/batch-form.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { asServed, type Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { LARGE_BYTES } from '../../flow-control/flow-control.ts';
 import type { Pace } from '../../flow-control/pacer.ts';
 import type { ViewEntry } from '../../runtime/index.ts';
 import { presentRecord } from '../definition/stored-objects.ts';
@@ -13,22 +13,17 @@ import { storedJson } from './stored-object.ts';
 export const ITEM_BYTES = 48;
 /** The bytes that are encoded without looking at the clock. */
 const PIECE_BYTES = 16 * 1024;
-/** The most that is cached for one large object, in addition to its record. */
-const MAX_CACHED_BYTES = 4 * 1024;
 
 export interface ItemOptions {
   /** A page always has at least one object, even if it exceeds this size. */
   readonly maxBytes: number;
-  /** A gateway's objects must have `managedFields`. */
-  readonly forGateway: boolean;
+  /** Set for a gateway, whose objects must have `managedFields`. */
+  readonly form: BatchForm | undefined;
   readonly pace: Pace;
 }
 
 /** An object, or the parts of its JSON. */
 export type PageItem = KubeObject | Uint8Array[];
-
-/** A large object is one piece of work, so its parts are kept. Nearly all of them are views of its record. */
-const gatewayParts = new WeakMap<ViewEntry, Uint8Array[]>();
 
 /** Returns the items of the first entries, as many as fit in the page. */
 export async function encodeItems(
@@ -55,31 +50,18 @@ export async function encodeItems(
 }
 
 /** Defaults and implied `managedFields` can make an object larger than its record. */
-function itemOf(entry: ViewEntry, kind: Kind, { forGateway, maxBytes }: ItemOptions) {
-  const parts =
-    forGateway && entry.sizeBytes >= LARGE_BYTES
-      ? largeParts(entry, kind)
-      : storedJson(entry, kind, forGateway);
+function itemOf(entry: ViewEntry, kind: Kind, { form, maxBytes }: ItemOptions) {
+  const parts = storedJson(entry, kind, form);
   const partsBytes = parts?.reduce((sum, { length }) => sum + length, 0) ?? 0;
-  if (parts && (!forGateway || partsBytes <= maxBytes)) return { item: parts, itemBytes: partsBytes };
+  if (parts && (!form || partsBytes <= maxBytes)) return { item: parts, itemBytes: partsBytes };
   const object = asServed(presentRecord(entry.record, entry.revision), kind);
-  const json = encode(forGateway && !kind.convertAll ? withImpliedManager(object, kind) : object);
+  const json = encode(form && !kind.convertAll ? inForm(object, kind, form) : object);
   // An object that exceeds a page may have to be sent without its implied `managedFields`.
   return { item: kind.convertAll || json.length > maxBytes ? object : [json], itemBytes: json.length };
 }
 
-function largeParts(entry: ViewEntry, kind: Kind): Uint8Array[] | undefined {
-  if (kind.onRead || kind.convertAll) return undefined;
-  const parts = gatewayParts.get(entry) ?? storedJson(entry, kind, true) ?? withImpliedFields(entry, kind);
-  if (parts) gatewayParts.set(entry, parts);
-  return parts;
-}
-
-function withImpliedFields(entry: ViewEntry, kind: Kind): Uint8Array[] | undefined {
-  const [start, ...rest] = storedJson(entry, kind, false) ?? [];
-  if (!start || 'managedFields' in entry.record.object.metadata) return undefined;
-  const { managedFields } = withImpliedManager(entry.record.object, kind).metadata;
-  const field = Buffer.from(managedFields ? `,"managedFields":${JSON.stringify(managedFields)}` : '');
-  // The first part ends inside `metadata`.
-  return field.length <= MAX_CACHED_BYTES ? [start, field, ...rest] : undefined;
+/** The object as a gateway sends it. */
+export function inForm(object: KubeObject, kind: Kind, { isMetadata }: BatchForm): KubeObject {
+  const whole = withImpliedManager(object, kind);
+  return isMetadata ? metadataOnly(whole) : whole;
 }

@@ -3,6 +3,7 @@
 // `resourceVersion=0`: while the store is unavailable, a recently confirmed view answers it, with a warning.
 // A user's kind that is too large for the view is listed from the store, and loaded for as long as it is watched.
 
+import type { BatchForm } from '../../../messaging/batch-form.ts';
 import { HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, isCustomPlural, isUnboundedPlural, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, Entry, Headers, Message } from '../../../messaging/ports.ts';
@@ -116,7 +117,7 @@ export class ReadHandler {
     kind: Kind,
     criteria: ListCriteria,
     options: Options,
-    forGateway: boolean,
+    form: BatchForm | undefined,
     { startPage, pace }: Pick<GatedRequest, 'startPage' | 'pace'>,
   ): Promise<ApiReply> {
     const { bus, clock } = this.host.world;
@@ -151,7 +152,7 @@ export class ReadHandler {
     const revision = exact ?? view.revision;
     const request = {
       criteria,
-      forGateway,
+      form,
       pace,
       after: position?.after,
       nowMs: clock.monotonic(),
@@ -185,7 +186,9 @@ export class ReadHandler {
     }
     const version = Number(options.resourceVersion ?? 0);
     const isInitial = options.sendInitialEvents ?? version === 0;
-    const { view } = await this.viewFor(kind.plural, version, allowsStale(options), isInitial ? 0 : version);
+    const view =
+      (!isInitial && version > 0 && (await this.viewAt(kind.plural, version))) ||
+      (await this.viewFor(kind.plural, version, allowsStale(options), isInitial ? 0 : version)).view;
     // The store never issued this revision, as after a restore. Waiting for it would skip the changes until then.
     if (view.revision < version) throw revisionTooLargeError('GONE', version, view);
     const from = isInitial ? 'objects' : version || 'now';
@@ -213,6 +216,12 @@ export class ReadHandler {
 
   private async startedView(plural: string, since?: number): Promise<View | undefined> {
     return plural === 'events' ? this.events.startedView : this.host.view.ofKind(plural, since);
+  }
+
+  /** The view, if it could keep a watch open and has reached the revision. Such a watch gets all later changes anyway. */
+  private async viewAt(plural: string, revision: number): Promise<View | undefined> {
+    const view = await this.startedView(plural, revision);
+    return view?.isSynced && view.freshness.isRecent && view.revision >= revision ? view : undefined;
   }
 
   /**

@@ -80,7 +80,7 @@ export function encodeChange(
 }
 
 function storedEvent({ now }: Change, type: ChangeType, kind: Kind, forGateway: boolean) {
-  const parts = type !== 'DELETED' && storedJson(now!, kind, forGateway);
+  const parts = type !== 'DELETED' && storedJson(now!, kind, forGateway ? {} : undefined);
   if (!parts) return undefined;
   const data = Buffer.concat([Buffer.from(`{"type":"${type}","object":`), ...parts, CLOSE_BRACE]);
   return { data, resourceVersion: String(now!.objectRevision), batches: 0 };

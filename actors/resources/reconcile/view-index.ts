@@ -61,6 +61,9 @@ const byNamespace = new Map<string, ViewIndex>();
 
 export function namespaceIndex(plural: string): ViewIndex {
   if (!byNamespace.has(plural))
-    byNamespace.set(plural, new ViewIndex(plural, ({ key }) => [idOfKey(key).namespace], { readsRecord: false }));
+    byNamespace.set(
+      plural,
+      new ViewIndex(plural, ({ key }) => [idOfKey(key).namespace], { readsRecord: false }),
+    );
   return byNamespace.get(plural)!;
 }

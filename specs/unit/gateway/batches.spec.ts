@@ -15,19 +15,27 @@ const map = (name: string, data: object = { text: 'é"],\n' }) =>
 
 const LIMITS = { maxPayloadBytes: 128 * 1024 };
 
-async function withGateways(cluster: Awaited<ReturnType<typeof countedCluster>>) {
-  const world = cluster.world('older');
+type Cluster = Awaited<ReturnType<typeof countedCluster>>;
+
+/** Its requests reach the host with this value of the header. */
+function gatewayAsking(cluster: Cluster, name: string, value?: string) {
+  const world = cluster.world(name);
   const { request, stream } = world.bus;
-  const plain = ({ headers: { [HEADER.batch]: _batch, ...headers }, ...options }: any) => ({
+  const plain = ({ headers: { [HEADER.batch]: batch, ...headers }, ...options }: any) => ({
     ...options,
-    headers,
+    headers: batch && value ? { ...headers, [HEADER.batch]: value } : headers,
   });
   world.bus.request = (subject, data, options) => request.call(world.bus, subject, data, plain(options));
   world.bus.stream = (subject, data, options) => stream.call(world.bus, subject, data, plain(options));
+  return gatewayOf(clientOf({ ...world, cluster: 'dev' }));
+}
+
+async function withGateways(cluster: Cluster) {
   return {
     ...cluster,
     gateway: await gatewayOf(cluster.client),
-    older: await gatewayOf(clientOf({ ...world, cluster: 'dev' })),
+    older: await gatewayAsking(cluster, 'older'),
+    formless: await gatewayAsking(cluster, 'formless', '1'),
   };
 }
 
@@ -36,7 +44,7 @@ beforeAll(async () => {
   rig = await withGateways(await countedCluster(systemClock({ background: true }), LIMITS));
 });
 afterAll(async () => {
-  await Promise.all([rig.gateway.stop(), rig.older.stop()]);
+  await Promise.all([rig.gateway.stop(), rig.older.stop(), rig.formless.stop()]);
   await rig.host.stop();
 });
 
@@ -72,7 +80,7 @@ test('a burst reaches each watcher in a few messages, with implied managers', as
   const { messages } = take();
   const reading = watchers.map((response) => eventsOf(response, 103));
   const [expected, ...others] = await withoutTime(clock, Promise.all(reading));
-  await withoutTime(clock, Promise.all([gateway.stop(), older.stop()]));
+  await withoutTime(clock, Promise.all([gateway.stop(), older.stop(), own.formless.stop()]));
   expect(expected!.map(({ type }) => type)).toEqual([
     ...Array(100).fill('ADDED'),
     'MODIFIED',
@@ -100,6 +108,42 @@ test('lists with several pages, one page or no items are the same with and witho
     expect(batched!.text).toBe(plain!.text);
   }
 });
+
+test.each(['', ';as=PartialObjectMetadataList;g=meta.k8s.io;v=v1'])(
+  'lists and watches of "application/json%s" are the same from hosts that know no forms',
+  async (as) => {
+    const set = as ? 'e' : 'f';
+    for (let index = 0; index < 12; index += 1)
+      await rig.client.create(map(`${set}${index}`, { text: 'é'.repeat(15_000) }));
+    const gateways = [rig.older, rig.formless, rig.gateway];
+    const [path, options] = [
+      `${MAPS}?labelSelector=set%3D${set}`,
+      { headers: { Accept: `application/json${as}` } },
+    ];
+    for (const query of ['', '&limit=2', ',none']) {
+      const lists = await Promise.all(gateways.map((one) => one.request('GET', path + query, options)));
+      for (const { text } of lists) expect(text).toBe(lists[0]!.text);
+    }
+    const opening = [...gateways, rig.gateway].map((one) => one.open('GET', `${path}&watch=1`, options));
+    const reading = (await Promise.all(opening)).map((response) => eventsOf(response, 15));
+    await rig.client.patch('configmaps', `${set}0`, { data: { more: '1' } });
+    await rig.client.patch('configmaps', `${set}1`, { data: { text: 'é'.repeat(40_000) } });
+    await rig.client.delete('configmaps', `${set}2`);
+    const [expected, ...others] = await Promise.all(reading);
+    for (const events of others) expect(events).toEqual(expected);
+    expect(expected!.map(({ type }) => type)).toEqual([
+      ...Array(12).fill('ADDED'),
+      'MODIFIED',
+      'MODIFIED',
+      'DELETED',
+    ]);
+    for (const { object } of expected!)
+      expect([object.kind, object.metadata.managedFields[0].manager]).toEqual([
+        as ? 'PartialObjectMetadata' : 'ConfigMap',
+        'troupe',
+      ]);
+  },
+);
 
 test('an object whose implied managers exceed a NATS message is still watched and listed, in order', async () => {
   const response = await watch(rig.gateway, 'c');

@@ -1,12 +1,14 @@
 // Lists and watches serve objects from the stored bytes.
 import fc from 'fast-check';
+import { inForm } from '../../../actors/resources/api/list-items.ts';
 import { storedJson } from '../../../actors/resources/api/stored-object.ts';
 import { presentRecord } from '../../../actors/resources/definition/stored-objects.ts';
 import { ViewEntry } from '../../../actors/runtime/index.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
+import { configMapKind } from '../../../schemas/config-map.ts';
 import { countedCluster } from '../../support/counted-cluster.ts';
 
-const KIND = { apiVersion: 'v1' } as never;
+const KIND = configMapKind as never;
 const entryOf = (text: string) =>
   new ViewEntry({
     key: 'things.default.a',
@@ -15,8 +17,8 @@ const entryOf = (text: string) =>
     operation: 'put',
     value: Buffer.from(text),
   });
-const served = (text: string, needsManagedFields = false) => {
-  const parts = storedJson(entryOf(text), KIND, needsManagedFields);
+const served = (text: string, form?: object, entry = entryOf(text), kind = KIND) => {
+  const parts = storedJson(entry, kind, form);
   return parts && Buffer.concat(parts).toString();
 };
 
@@ -53,16 +55,28 @@ test('the stored bytes equal the encoded object, whatever its keys and strings a
   const options = fc.record({
     objectRevision: fc.option(fc.integer({ min: 1 }), { nil: undefined }),
     isManaged: fc.boolean(),
+    creationTimestamp: fc.option(word, { nil: undefined }),
   });
   fc.assert(
-    fc.property(fields, options, ({ before, inside, after, context }, { objectRevision, isManaged }) => {
-      const metadata = { name: 'a', annotations: inside, managedFields: isManaged ? [{}] : undefined };
-      const object = { spec: before, metadata, apiVersion: 'v1', status: after };
-      const text = JSON.stringify({ object, actor: { context, objectRevision } });
-      const expected = JSON.stringify(presentRecord(JSON.parse(text), 9));
-      expect(served(text)).toBe(expected);
-      expect(served(text, true)).toBe(isManaged ? expected : undefined);
-    }),
+    fc.property(
+      fields,
+      options,
+      ({ before, inside, after, context }, { objectRevision, isManaged, creationTimestamp }) => {
+        const metadata = {
+          name: 'a',
+          creationTimestamp,
+          annotations: inside,
+          managedFields: isManaged ? [{}] : undefined,
+        };
+        const object = { spec: before, metadata, apiVersion: 'v1', status: after };
+        const text = JSON.stringify({ object, actor: { context, objectRevision } });
+        const expected = presentRecord(JSON.parse(text), 9);
+        expect(served(text)).toBe(JSON.stringify(expected));
+        const entry = entryOf(text);
+        for (const form of [{}, { isMetadata: true }, {}])
+          expect(served(text, form, entry)).toBe(JSON.stringify(inForm(expected, KIND, form)));
+      },
+    ),
     { seed: 1, numRuns: 500 },
   );
 });
@@ -90,6 +104,17 @@ test.each([
   ['empty metadata', '{"object":{"apiVersion":"v1","metadata":{}},"actor":{}}'],
 ])('a record with %s is left to the decoder', (_, text) => {
   expect(served(text)).toBeUndefined();
+});
+
+test('an object is compared with a schema once, and again with the next schema', () => {
+  const text = '{"object":{"apiVersion":"v1","metadata":{"name":"a"}},"actor":{}}';
+  const entry = entryOf(text);
+  const onRead = jest.fn((object) => object);
+  const kind = { ...configMapKind, onRead } as never;
+  for (const _ of 'abc') expect(served(text, {}, entry, kind)).toBe(served(text));
+  expect(onRead).toHaveBeenCalledTimes(1);
+  const defaulting = { ...configMapKind, onRead: (object: object) => ({ ...object, data: {} }) } as never;
+  expect(served(text, {}, entry, defaulting)).toBeUndefined();
 });
 
 test('a list without a selector decodes no record', async () => {

@@ -1,0 +1,27 @@
+// The forms in which a gateway can ask a host for the objects of a list, to forward them without decoding.
+import type { KubeObject } from '../schemas/object.ts';
+import { HEADER } from './envelope.ts';
+import type { Headers } from './ports.ts';
+
+export interface BatchForm {
+  /** Each object is a PartialObjectMetadata. */
+  readonly isMetadata?: boolean;
+  /** The page is lines of ADDED events instead of an array. */
+  readonly isEvents?: boolean;
+}
+
+/** The value of the request's header. Empty for an array of whole objects. */
+export function formName({ isMetadata, isEvents }: BatchForm): string {
+  return [isMetadata && 'metadata', isEvents && 'events'].filter(Boolean).join(',');
+}
+
+/** Undefined if the request accepts no batch. */
+export function requestedBatch(headers: Headers): BatchForm | undefined {
+  const name = headers[HEADER.batch];
+  if (name === undefined) return undefined;
+  return { isMetadata: name.includes('metadata'), isEvents: name.includes('events') };
+}
+
+export function metadataOnly({ metadata }: Pick<KubeObject, 'metadata'>): KubeObject {
+  return { apiVersion: 'meta.k8s.io/v1', kind: 'PartialObjectMetadata', metadata };
+}
