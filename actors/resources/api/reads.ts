@@ -218,7 +218,7 @@ export class ReadHandler {
     return plural === 'events' ? this.events.startedView : this.host.view.ofKind(plural, since);
   }
 
-  /** The view, if it could keep a watch open and has reached the revision. Such a watch gets all later changes anyway. */
+  /** The view, if a watch from this revision can start in it without a confirmation: it gets all later changes. */
   private async viewAt(plural: string, revision: number): Promise<View | undefined> {
     const view = await this.startedView(plural, revision);
     return view?.isSynced && view.freshness.isRecent && view.revision >= revision ? view : undefined;
