@@ -8,18 +8,27 @@ export interface BatchForm {
   readonly isMetadata?: boolean;
   /** The page is lines of ADDED events instead of an array. */
   readonly isEvents?: boolean;
+  /**
+   * The page has two lines for each row of a Table: the PartialObjectMetadata, and the object for the cells, which
+   * may lack its `managedFields` and `resourceVersion`.
+   */
+  readonly isRows?: boolean;
 }
 
 /** The value of the request's header. Empty for an array of whole objects. */
-export function formName({ isMetadata, isEvents }: BatchForm): string {
-  return [isMetadata && 'metadata', isEvents && 'events'].filter(Boolean).join(',');
+export function formName({ isMetadata, isEvents, isRows }: BatchForm): string {
+  return [isMetadata && 'metadata', isEvents && 'events', isRows && 'rows'].filter(Boolean).join(',');
 }
 
 /** Undefined if the request accepts no batch. */
 export function requestedBatch(headers: Headers): BatchForm | undefined {
   const name = headers[HEADER.batch];
   if (name === undefined) return undefined;
-  return { isMetadata: name.includes('metadata'), isEvents: name.includes('events') };
+  return {
+    isMetadata: name.includes('metadata'),
+    isEvents: name.includes('events'),
+    isRows: name === 'rows',
+  };
 }
 
 export function metadataOnly({ metadata }: Pick<KubeObject, 'metadata'>): KubeObject {

@@ -24,6 +24,7 @@ import { streamReplies } from './reply-stream.ts';
 export const LOCAL_REPLY = 'local';
 /** A timeout is counted in steps, so that a stall of this process, which also stalls the service, counts as one. */
 const STEP_MS = 1_000;
+const CANCEL = '.cancel';
 const BYPASS_MS = 1_000;
 /** A larger reply arrives in the next turn of the event loop, so that the pages of a list cannot block the process. */
 const LARGE_BYTES = 64 * 1024;
@@ -45,6 +46,8 @@ export class LocalBus {
   readonly #members = new SubjectTree<Handler>();
   /** The open streams of local requests, by reply subject. All their messages stay local, to keep their order. */
   readonly #streams = new Map<string, Handler>();
+  /** The services' listeners for the cancellation of those streams, by subject. */
+  readonly #cancels = new Map<string, Handler>();
   /** The IDs of the local requests that have no reply yet. */
   readonly #pending = new Set<string>();
   /** Each fails a call that waits for its reply. Its timer would keep the process alive after the bus is closed. */
@@ -60,6 +63,8 @@ export class LocalBus {
     });
     this.services = overriding(bus, {
       subscribe: (subject, onMessage, options) => {
+        if (subject.endsWith(CANCEL) && this.#streams.has(subject.slice(0, -CANCEL.length)))
+          return this.#onCancel(subject, onMessage);
         const subscription = bus.subscribe(subject, onMessage, options);
         return options?.queue ? this.#join(subscription, [[subject, onMessage]]) : subscription;
       },
@@ -75,6 +80,11 @@ export class LocalBus {
     });
     this.client = overriding(bus, {
       request: (subject, data, options) => this.#request(subject, data, options),
+      publish: (subject, data, headers, reply) => {
+        const cancel = this.#cancels.get(subject);
+        if (cancel) cancel({ subject, data, headers: headers ?? {}, reply, respond() {} });
+        else bus.publish(subject, data, headers, reply);
+      },
       isLocal: (subject) => this.#memberFor(subject) !== undefined,
       channel: (...request) => this.#channel(...request),
       stream: (subject, data, options) => streamReplies(this.client, clock, subject, data, options),
@@ -96,6 +106,12 @@ export class LocalBus {
         return subscription.drain();
       },
     };
+  }
+
+  #onCancel(subject: string, handler: Handler): Subscription {
+    this.#cancels.set(subject, handler);
+    const unsubscribe = () => void this.#cancels.delete(subject);
+    return { unsubscribe, drain: async () => unsubscribe() };
   }
 
   #memberFor(subject: string): Handler | undefined {

@@ -3,6 +3,7 @@
 
 import { encodeContinueToken, parseContinueToken } from '../../actors/resources/index.ts';
 import type { Client } from '../../client/index.ts';
+import type { BatchPage } from '../../client/listing.ts';
 import { encode, statusOf } from '../../messaging/envelope.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -56,18 +57,21 @@ async function listPage(
   representation: Representation,
 ): Promise<JsonResponse> {
   const options = listOptionsOf(request.query);
-  if (!representation.form) {
+  const { rows, form = rows && { isRows: true } } = representation;
+  if (!form) {
     const { list, warnings } = await client.raw.list(id, options, request.signal, request.limiter);
     return { value: representation.list(list), warnings };
   }
   const { metadata, pages, warnings } = await client.raw.listBatches(
     id,
     options,
-    representation.form,
+    form,
     request.signal,
     request.limiter,
   );
-  const arrays = pages.map((page) => (Array.isArray(page) ? encode(page.map(representation.object)) : page));
+  const arrayOf =
+    rows ?? ((page: BatchPage) => (Array.isArray(page) ? encode(page.map(representation.object)) : page));
+  const arrays = pages.map(arrayOf);
   return {
     value: undefined,
     json: withItems(encode(representation.list({ metadata, items: [] })), arrays),
@@ -75,7 +79,7 @@ async function listPage(
   };
 }
 
-/** Inserts the elements of JSON arrays into a list that ends with `"items":[]}`. */
+/** Inserts the elements of JSON arrays into a list that ends with its empty items or rows, `[]}`. */
 function withItems(empty: Uint8Array, arrays: readonly Uint8Array[]): Uint8Array[] {
   const elements = arrays.map((array) => array.subarray(1, -1)).filter(({ length }) => length > 0);
   const separated = elements.flatMap((bytes) => [COMMA, bytes]).slice(1);

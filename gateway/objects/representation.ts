@@ -3,13 +3,15 @@
 
 import { withImpliedManager } from '../../actors/resources/index.ts';
 import type { WatchEvent } from '../../client/index.ts';
+import type { BatchPage } from '../../client/listing.ts';
 import { type BatchForm, metadataOnly } from '../../messaging/batch-form.ts';
+import { encode } from '../../messaging/envelope.ts';
 import { type Kind, listKindOf } from '../../schemas/kind.ts';
 import { BUILT_IN } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { textParam } from '../query.ts';
 import type { GatewayRequest } from '../request.ts';
-import { type TableOptions, tableOf } from './table.ts';
+import { encodeRows, type TableOptions, tableOf } from './table.ts';
 
 export interface ListContent {
   readonly metadata: object;
@@ -19,6 +21,8 @@ export interface ListContent {
 export interface Representation {
   /** Set if a host can send the objects in this representation, so that its bytes can be forwarded. */
   readonly form?: BatchForm;
+  /** Set for a Table whose rows can be made from a page in the form `rows`. Returns their JSON array. */
+  readonly rows?: (page: BatchPage) => Uint8Array;
   object(object: KubeObject): unknown;
   list(list: ListContent): unknown;
   /** Formats a watch event. Must be called in event order. */
@@ -68,8 +72,13 @@ function tableRepresentation({ query, clock }: GatewayRequest, kind: Kind): Repr
   const includeObject = textParam(query, 'includeObject') as TableOptions['includeObject'];
   const toTable = (objects: readonly KubeObject[]) =>
     tableOf(kind, objects, { nowMs: clock.now(), includeObject });
+  // The columns of a custom kind can name any field.
+  const hasRows = kind.columns && (includeObject ?? 'Metadata') === 'Metadata';
+  const rows = (page: BatchPage) =>
+    Array.isArray(page) ? encode(toTable(page).rows) : encodeRows(kind, page, clock.now());
   let isFirst = true;
   return {
+    ...(hasRows && { rows }),
     object: (object) => toTable([object]),
     list: ({ metadata, items }) => ({ ...toTable(items), metadata }),
     event({ type, object }) {

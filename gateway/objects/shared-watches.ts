@@ -181,10 +181,12 @@ class SharedWatch {
 
   private async writeQueue(): Promise<void> {
     const { clock, pacer } = this.all.control;
+    let parts = 0;
     // The last batch can still grow, so it waits for the end of the pause, unless the watch has ended.
     do {
       const batch = this.queue.shift()!;
       const { chunks, bytes } = batch;
+      parts += chunks.length;
       const lines = chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, bytes);
       const waiting = [...this.members];
       const count = Math.min(PIECE_WATCHERS, Math.ceil(PIECE_BYTES / bytes));
@@ -195,7 +197,7 @@ class SharedWatch {
     this.writing = undefined;
     this.merge();
     if (this.position !== '')
-      this.pause = clock.after(fanOutPauseMs(this.members.size), () => void this.flush());
+      this.pause = clock.after(fanOutPauseMs(this.members.size, parts), () => void this.flush());
   }
 
   private write(

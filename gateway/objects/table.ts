@@ -1,9 +1,12 @@
 // Renders objects as rows of a `meta.k8s.io/v1 Table`, which `kubectl get` requests and prints.
 
 import { metadataOnly } from '../../messaging/batch-form.ts';
+import type { Column } from '../../schemas/columns/column.ts';
 import { allColumnsOf } from '../../schemas/columns/columns.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+
+const NEWLINE = 10;
 
 export interface TableOptions {
   readonly nowMs: number;
@@ -38,10 +41,32 @@ export function tableOf(
       priority: wide ? 1 : 0,
     })),
     rows: objects.map((object) => ({
-      // Cells are not truncated, as in Kubernetes. The client shortens long values.
-      cells: columns.map(({ cell }) => cell(object, nowMs, true)),
+      cells: cellsOf(columns, object, nowMs),
       ...(includeObject === 'Object' && { object }),
       ...(includeObject === 'Metadata' && { object: metadataOnly(object) }),
     })),
   };
+}
+
+/** The JSON array of the rows, with their metadata, for a page in the form `rows`. */
+export function encodeRows(kind: Kind, page: Uint8Array, nowMs: number): Uint8Array {
+  const columns = allColumnsOf(kind);
+  const lines = Buffer.from(page.buffer, page.byteOffset, page.length);
+  const parts = [Buffer.from('[')];
+  for (let at = 0; at < lines.length; ) {
+    const middle = lines.indexOf(NEWLINE, at);
+    const end = lines.indexOf(NEWLINE, middle + 1);
+    const cells = cellsOf(columns, JSON.parse(lines.toString('utf8', middle, end)), nowMs);
+    parts.push(
+      Buffer.from(`${at > 0 ? '},' : ''}{"cells":${JSON.stringify(cells)},"object":`),
+      lines.subarray(at, middle),
+    );
+    at = end + 1;
+  }
+  return Buffer.concat([...parts, Buffer.from(lines.length > 0 ? '}]' : ']')]);
+}
+
+/** Cells are not truncated, as in Kubernetes. The client shortens long values. */
+function cellsOf(columns: readonly Column[], object: KubeObject, nowMs: number): string[] {
+  return columns.map(({ cell }) => cell(object, nowMs, true));
 }

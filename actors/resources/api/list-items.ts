@@ -1,6 +1,6 @@
 // Encodes the objects of a page of a list, in slices, so that a large page does not block the host.
 import { type BatchForm, metadataOnly } from '../../../messaging/batch-form.ts';
-import { encode } from '../../../messaging/envelope.ts';
+import { encode, encodeText } from '../../../messaging/envelope.ts';
 import { asServed, type Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pace } from '../../flow-control/pacer.ts';
@@ -55,13 +55,14 @@ function itemOf(entry: ViewEntry, kind: Kind, { form, maxBytes }: ItemOptions) {
   const partsBytes = parts?.reduce((sum, { length }) => sum + length, 0) ?? 0;
   if (parts && (!form || partsBytes <= maxBytes)) return { item: parts, itemBytes: partsBytes };
   const object = asServed(presentRecord(entry.record, entry.revision), kind);
-  const json = encode(form && !kind.convertAll ? inForm(object, kind, form) : object);
+  const json = form && !kind.convertAll ? encodeInForm(object, kind, form) : encode(object);
   // An object that exceeds a page may have to be sent without its implied `managedFields`.
   return { item: kind.convertAll || json.length > maxBytes ? object : [json], itemBytes: json.length };
 }
 
-/** The object as a gateway sends it. */
-export function inForm(object: KubeObject, kind: Kind, { isMetadata }: BatchForm): KubeObject {
+/** The object as a gateway sends it. The rows of a Table have no implied `managedFields`. */
+export function encodeInForm(object: KubeObject, kind: Kind, { isMetadata, isRows }: BatchForm): Uint8Array {
+  if (isRows) return encodeText(`${JSON.stringify(metadataOnly(object))}\n${JSON.stringify(object)}`);
   const whole = withImpliedManager(object, kind);
-  return isMetadata ? metadataOnly(whole) : whole;
+  return encode(isMetadata ? metadataOnly(whole) : whole);
 }

@@ -2,7 +2,7 @@
 import { type BatchForm, formName } from '../../../messaging/batch-form.ts';
 import { encode, encodeText, HEADER } from '../../../messaging/envelope.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
-import { inForm, type PageItem } from './list-items.ts';
+import { encodeInForm, type PageItem } from './list-items.ts';
 import type { ApiReply } from './reads.ts';
 
 const HEADERS_BYTES = 4_096;
@@ -11,6 +11,7 @@ const ADDED = '{"type":"ADDED","object":';
 type Frame = readonly [Uint8Array, Uint8Array, Uint8Array];
 const ARRAY: Frame = [encodeText('['), encodeText(','), encodeText(']')];
 const EVENTS: Frame = [encodeText(ADDED), encodeText(`}\n${ADDED}`), encodeText('}\n')];
+const LINES: Frame = [encodeText(''), encodeText('\n'), encodeText('\n')];
 const CLOSE_LIST = encodeText(']}');
 
 export function asList(page: ApiReply): ApiReply {
@@ -22,10 +23,11 @@ export function asList(page: ApiReply): ApiReply {
 /** Returns a list if the page would not fit in a message with its implied `managedFields`. */
 export function asBatch(page: ApiReply, kind: Kind, form: BatchForm, maxPayloadBytes: number): ApiReply {
   const { metadata, items } = page.value as { metadata: object; items: PageItem[] };
-  const complete = items.map((item) => (Array.isArray(item) ? item : inForm(item, kind, form)));
-  const data =
-    form.isEvents && items.length === 0 ? new Uint8Array() : joined(complete, form.isEvents ? EVENTS : ARRAY);
-  if (data.length > maxPayloadBytes - HEADERS_BYTES) return asList(page);
+  const complete = items.map((item) => (Array.isArray(item) ? item : [encodeInForm(item, kind, form)]));
+  const frame = form.isRows ? LINES : form.isEvents ? EVENTS : ARRAY;
+  const data = frame !== ARRAY && items.length === 0 ? new Uint8Array() : joined(complete, frame);
+  // Items that were encoded for the page fit in it.
+  if (data.length > maxPayloadBytes - HEADERS_BYTES && !items.some(Array.isArray)) return asList(page);
   const header = JSON.stringify({ ...metadata, form: formName(form) || undefined });
   return { value: undefined, data, headers: { ...page.headers, [HEADER.batch]: header } };
 }

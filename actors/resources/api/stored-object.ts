@@ -10,6 +10,7 @@ const RECORD_START = '{"object":{';
 const OBJECT_START = RECORD_START.length - 1;
 const SHORT_STRING_BYTES = 256;
 const PARTIAL_START = Buffer.from('{"apiVersion":"meta.k8s.io/v1","kind":"PartialObjectMetadata",');
+const NEWLINE = Buffer.from('\n');
 const PARTIAL_END = Buffer.from('}}');
 
 /** Offsets in a record, and what is known of its object as one kind serves it. */
@@ -22,7 +23,9 @@ interface Layout extends ImpliedFields {
   metadataEnd: number;
   /** After the object's closing brace. */
   end: number;
-  hasManagedFields: boolean;
+  /** Inside the brackets of `managedFields`. 0 if it stores none. */
+  managersStart: number;
+  managersEnd: number;
   /** Identifies that kind, without keeping its schema in memory. */
   kindId: symbol | undefined;
   /** Its schema neither prunes nor defaults a field. */
@@ -42,13 +45,20 @@ export function storedJson(entry: ViewEntry, kind: Kind, form?: BatchForm): Uint
   const { value } = entry;
   const version = `,"resourceVersion":"${entry.objectRevision}"`;
   const added =
-    form && !layout.hasManagedFields
+    form && !form.isRows && layout.managersStart === 0
       ? withImpliedJson(version, entry, kind, layout)
       : [Buffer.from(version, 'latin1')];
-  const { metadataStart, metadataEnd, end } = layout;
-  return form?.isMetadata
-    ? [PARTIAL_START, value.subarray(metadataStart, metadataEnd), ...added, PARTIAL_END]
-    : [value.subarray(OBJECT_START, metadataEnd), ...added, value.subarray(metadataEnd, end)];
+  const { metadataStart, metadataEnd, managersStart, managersEnd, end } = layout;
+  if (!form?.isMetadata && !form?.isRows)
+    return [value.subarray(OBJECT_START, metadataEnd), ...added, value.subarray(metadataEnd, end)];
+  const parts = [PARTIAL_START, value.subarray(metadataStart, metadataEnd), ...added, PARTIAL_END];
+  if (form.isRows)
+    parts.push(
+      NEWLINE,
+      value.subarray(OBJECT_START, managersStart || end),
+      value.subarray(managersEnd || end, end),
+    );
+  return parts;
 }
 
 function servedLayout(entry: ViewEntry, kind: Kind): Layout | undefined {
@@ -73,7 +83,8 @@ function layoutOf({ value: record }: ViewEntry): Layout | undefined {
     metadataStart: 0,
     metadataEnd: 0,
     end: 0,
-    hasManagedFields: false,
+    managersStart: 0,
+    managersEnd: 0,
     kindId: undefined,
     isAsStored: false,
     time: undefined,
@@ -94,11 +105,12 @@ function layoutOf({ value: record }: ViewEntry): Layout | undefined {
         if (hasText(record, start, '"resourceVersion"')) return undefined;
         if (!hasText(record, start, '"managedFields"')) continue;
         if (record[at + 2] !== OPEN_BRACKET) return undefined;
-        layout.hasManagedFields = true;
+        layout.managersStart = at + 3;
       }
     } else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) depth += 1;
     else if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) {
       depth -= 1;
+      if (depth === 2 && layout.managersStart > 0) layout.managersEnd ||= at;
       if (depth === 1 && isInMetadata) layout.metadataEnd = at;
       if (depth > 0) continue;
       layout.end = at + 1;

@@ -26,6 +26,8 @@ export const BATCH_BYTES = 64 * 1024;
  */
 const PAUSE_MS_PER_WATCHER = 0.5;
 const MAX_PAUSE_MS = 100;
+/** After a batch of one change, a pause may only add latency. A short one shows whether changes come faster. */
+const PROBE_SHARE = 1 / 4;
 const NEWLINE = Uint8Array.of(10);
 const CLOSE_BRACE = Uint8Array.of(125);
 
@@ -86,9 +88,10 @@ function storedEvent({ now }: Change, type: ChangeType, kind: Kind, forGateway: 
   return { data, resourceVersion: String(now!.objectRevision), batches: 0 };
 }
 
-/** The pause after a batch that went to this many watchers. */
-export function fanOutPauseMs(watchers: number): number {
-  return Math.min(Math.floor(PAUSE_MS_PER_WATCHER * (watchers - 1)), MAX_PAUSE_MS);
+/** The pause after a batch that went to this many watchers, and joined this many parts. */
+export function fanOutPauseMs(watchers: number, parts: number): number {
+  const fullMs = Math.min(PAUSE_MS_PER_WATCHER * (watchers - 1), MAX_PAUSE_MS);
+  return Math.floor(parts > 1 ? fullMs : fullMs * PROBE_SHARE);
 }
 
 /** Receives the resource version of the batch's last event. Must not throw. */
@@ -130,7 +133,7 @@ export class EventBatch {
     const { chunks, bytes, last } = this;
     this.clear();
     if (!last) return;
-    this.pausedUntil = this.clock.monotonic() + fanOutPauseMs(last.batches);
+    this.pausedUntil = this.clock.monotonic() + fanOutPauseMs(last.batches, chunks.length / 2);
     this.send(Buffer.concat(chunks, bytes), last.resourceVersion);
   }
 

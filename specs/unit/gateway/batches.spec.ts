@@ -145,6 +145,31 @@ test.each(['', ';as=PartialObjectMetadataList;g=meta.k8s.io;v=v1'])(
   },
 );
 
+test('a table has the same cells and metadata from hosts that know no forms, and with whole objects', async () => {
+  for (let index = 0; index < 12; index += 1) {
+    const body = map(`g${index}`, { text: 'é\n'.repeat(8_000) });
+    await rig.gateway.request('POST', `${MAPS}?fieldManager=${index % 2 ? 'hand' : 'troupe'}`, { body });
+  }
+  const headers = { Accept: 'application/json;as=Table;g=meta.k8s.io;v=v1' };
+  const table = async (gateway: typeof rig.gateway, query: string) => {
+    const { value } = await gateway.request('GET', `${MAPS}?labelSelector=set%3Dg${query}`, { headers });
+    // The last cell is the age.
+    const rows = value.rows.map(({ cells, object }: any) => [cells.slice(0, -1), object.metadata]);
+    return { ...value, rows };
+  };
+  for (const [query, count] of [
+    ['', 12],
+    ['&limit=2', 2],
+    [',none', 0],
+  ] as const) {
+    const expected = await table(rig.gateway, `${query}&includeObject=Object`);
+    expect(expected.rows).toHaveLength(count);
+    for (const gateway of [rig.gateway, rig.older]) expect(await table(gateway, query)).toEqual(expected);
+    // Its whole objects have implied managers too.
+    expect(await table(rig.formless, query)).toMatchObject(expected);
+  }
+});
+
 test('an object whose implied managers exceed a NATS message is still watched and listed, in order', async () => {
   const response = await watch(rig.gateway, 'c');
   const keys = Object.fromEntries(

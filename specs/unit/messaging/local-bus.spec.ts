@@ -47,9 +47,22 @@ test('writes, reads and a long watch stay in the process', async () => {
   expect(seen.toSorted()).toEqual(names.toSorted());
   const { items } = await clock.until(client.list('configmaps'));
   expect(items.filter(({ metadata }) => /^m/.test(metadata.name))).toHaveLength(300);
-  // The others are messages between actors, their replies, and the end of the watch.
-  expect(sent.filter((subject) => subject.includes('.api.'))).toEqual([]);
+  // The others are messages between actors, and their replies.
+  expect(sent.filter((subject) => /\.api\.|\.cancel$/.test(subject))).toEqual([]);
   expect(sent.length).toBeLessThan(10);
+});
+
+test('the service learns at once that its local client has left a stream', async () => {
+  const { clock, sent, local } = start();
+  const onCancel = jest.fn();
+  const serve = (message: Message) => {
+    local.services.subscribe(`${message.reply}.cancel`, onCancel);
+    message.respond(Buffer.from('first'));
+  };
+  local.services.subscribe('feed', serve, { queue: 'q' });
+  for await (const _ of local.client.stream('feed', new Uint8Array(), { idleMs: 0 })) break;
+  await clock.advance(100);
+  expect([onCancel.mock.calls.length, sent]).toEqual([1, []]);
 });
 
 test('a client sends one copy of a slow local request, and uses its late reply', async () => {

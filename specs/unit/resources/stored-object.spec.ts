@@ -1,9 +1,10 @@
 // Lists and watches serve objects from the stored bytes.
 import fc from 'fast-check';
-import { inForm } from '../../../actors/resources/api/list-items.ts';
+import { encodeInForm } from '../../../actors/resources/api/list-items.ts';
 import { storedJson } from '../../../actors/resources/api/stored-object.ts';
 import { presentRecord } from '../../../actors/resources/definition/stored-objects.ts';
 import { ViewEntry } from '../../../actors/runtime/index.ts';
+import { metadataOnly } from '../../../messaging/batch-form.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
 import { configMapKind } from '../../../schemas/config-map.ts';
 import { countedCluster } from '../../support/counted-cluster.ts';
@@ -66,7 +67,8 @@ test('the stored bytes equal the encoded object, whatever its keys and strings a
           name: 'a',
           creationTimestamp,
           annotations: inside,
-          managedFields: isManaged ? [{}] : undefined,
+          managedFields: isManaged ? [{ fieldsV1: after }] : undefined,
+          labels: before,
         };
         const object = { spec: before, metadata, apiVersion: 'v1', status: after };
         const text = JSON.stringify({ object, actor: { context, objectRevision } });
@@ -74,7 +76,12 @@ test('the stored bytes equal the encoded object, whatever its keys and strings a
         expect(served(text)).toBe(JSON.stringify(expected));
         const entry = entryOf(text);
         for (const form of [{}, { isMetadata: true }, {}])
-          expect(served(text, form, entry)).toBe(JSON.stringify(inForm(expected, KIND, form)));
+          expect(served(text, form, entry)).toBe(String(Buffer.from(encodeInForm(expected, KIND, form))));
+        const [partial, forCells] = served(text, { isRows: true })!.split('\n');
+        expect(partial).toBe(JSON.stringify(metadataOnly(expected)));
+        expect(forCells).toBe(
+          JSON.stringify({ ...object, metadata: { ...metadata, managedFields: isManaged ? [] : undefined } }),
+        );
       },
     ),
     { seed: 1, numRuns: 500 },

@@ -1,8 +1,8 @@
 import { EventBatch } from '../../../actors/resources/api/watch-events.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
 
-/** The batches that the first watcher receives for three changes, 10 ms apart. */
-async function batchesWith(watchers: number) {
+/** The batches that the first watcher receives for changes that are 10 ms apart. */
+async function batchesWith(watchers: number, versions = '123') {
   const clock = new ManualClock();
   const sent: unknown[] = [];
   const batches = Array.from(
@@ -12,7 +12,7 @@ async function batchesWith(watchers: number) {
         if (index === 0) sent.push([clock.monotonic(), String(lines), version]);
       }),
   );
-  for (const resourceVersion of ['1', '2', '3']) {
+  for (const resourceVersion of versions) {
     const event = { data: Buffer.from(resourceVersion), resourceVersion, batches: 0 };
     for (const batch of batches) batch.add(event);
     await clock.advance(10);
@@ -30,12 +30,17 @@ test('a single watcher gets each event at once', async () => {
 });
 
 test('many watchers get the first event at once, and the next ones together, within 100 ms', async () => {
+  expect(await batchesWith(1_000, '12345')).toEqual([
+    [0, '1\n', '1'],
+    [25, '2\n3\n', '3'],
+    [125, '4\n5\n', '5'],
+  ]);
+});
+
+test('the pause stays short while it joins no events', async () => {
   expect(await batchesWith(101)).toEqual([
     [0, '1\n', '1'],
-    [50, '2\n3\n', '3'],
-  ]);
-  expect(await batchesWith(1_000)).toEqual([
-    [0, '1\n', '1'],
-    [100, '2\n3\n', '3'],
+    [12, '2\n', '2'],
+    [24, '3\n', '3'],
   ]);
 });
