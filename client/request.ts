@@ -55,7 +55,7 @@ export interface ApiRequest {
   readonly id: ActorId;
   readonly body?: unknown;
   readonly options?: object;
-  /** @internal For a list it can be the name of a form. */
+  /** @internal A text is the value of the header (batch-form.ts). */
   readonly acceptsBatch?: boolean | string;
   /** For an event: the reply needs no body, so the event can share a commit with later ones. */
   readonly isMinimal?: boolean;

@@ -1,6 +1,7 @@
 // A single watch stream from one host. It yields each event once and in order. The caller opens a new stream when the
 // host is lost.
 
+import { AFTER_LIST } from '../messaging/batch-form.ts';
 import { decode, HEADER } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
 import type { Message, Timer } from '../messaging/ports.ts';
@@ -20,6 +21,8 @@ export interface WatchCriteria {
   readonly idleMs?: number;
   /** @internal Ends a resumed stream that has no message within this time. A host without changes sends none. */
   readonly trialMs?: number;
+  /** @internal See {@link AFTER_LIST}. */
+  readonly isAfterList?: boolean;
 }
 
 /** Watch events as the Kubernetes API sends them: lines of JSON, with implied `managedFields`. */
@@ -48,7 +51,8 @@ export function batchStream(
   id: ActorId,
   criteria: WatchCriteria,
 ): AsyncGenerator<WatchEvent | WatchBatch> {
-  return decodedStream(requester, id, criteria, true, (message): WatchEvent | WatchBatch => {
+  const batch = criteria.isAfterList ? AFTER_LIST : true;
+  return decodedStream(requester, id, criteria, batch, (message): WatchEvent | WatchBatch => {
     const resourceVersion = message.headers[HEADER.batch];
     return resourceVersion ? { type: 'BATCH', lines: message.data, resourceVersion } : eventOf(message);
   });
@@ -75,7 +79,7 @@ async function* decodedStream<T>(
   requester: Requester,
   id: ActorId,
   criteria: WatchCriteria & { readonly options?: object },
-  acceptsBatch: boolean,
+  acceptsBatch: boolean | string,
   read: (message: Message) => T,
   firstReplyMs: number = CLIENT_LIMITS.attemptMs,
 ): AsyncGenerator<T> {

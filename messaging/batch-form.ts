@@ -3,6 +3,12 @@ import type { KubeObject } from '../schemas/object.ts';
 import { HEADER } from './envelope.ts';
 import type { Headers } from './ports.ts';
 
+/**
+ * The header's value on a watch that starts at the revision of a list that was read for the same HTTP request. That
+ * list has seen every write that was acknowledged before the request, so a host need not ask the store again.
+ */
+export const AFTER_LIST = 'after-list';
+
 export interface BatchForm {
   /** Each object is a PartialObjectMetadata. */
   readonly isMetadata?: boolean;

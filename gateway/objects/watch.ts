@@ -52,7 +52,7 @@ export async function watchObjects(
   // The start revision is fixed before the response starts, so a write that follows the response headers is never
   // missed.
   const start = await resolveWatchStart(readPage, client, id, query);
-  const { resourceVersion } = start;
+  const { resourceVersion, isAfterList } = start;
   const hasNodeLeases = includesNodeLeases(id);
   if (hasNodeLeases && start.page)
     start.derived = await world.nodeLeases.list(selectorsOf(query), request.signal);
@@ -73,7 +73,7 @@ export async function watchObjects(
         limiter?.releasePage();
         if (start.sendsInitialEndBookmark)
           stream.push(lineOf(representation.event(bookmark(kind, resourceVersion, INITIAL_END))));
-        const criteria = { ...selectorsOf(query), resourceVersion, signal: stopped.signal };
+        const criteria = { ...selectorsOf(query), resourceVersion, isAfterList, signal: stopped.signal };
         const send = (event: WatchEvent) => {
           if (event.type !== 'BOOKMARK' || allowsBookmarks) stream.push(lineOf(representation.event(event)));
         };
@@ -121,6 +121,8 @@ function pageReader(
 interface WatchStart {
   /** Changes after this revision follow. */
   readonly resourceVersion: string;
+  /** The revision is that of a list, not the client's. */
+  readonly isAfterList: boolean;
   /** The next page of existing objects to send. */
   page?: Page;
   /** Existing objects that are not stored. */
@@ -146,12 +148,14 @@ async function resolveWatchStart(
     const page = await readPage({ resourceVersion: revision });
     return {
       resourceVersion: page.metadata.resourceVersion,
+      isAfterList: true,
       page,
       sendsInitialEndBookmark: sendInitialEvents,
     };
   }
-  if (revision) return { resourceVersion: String(revision) };
-  return { resourceVersion: (await raw.list(id, { limit: 1 })).list.metadata.resourceVersion };
+  if (revision) return { resourceVersion: String(revision), isAfterList: false };
+  const { list } = await raw.list(id, { limit: 1 });
+  return { resourceVersion: list.metadata.resourceVersion, isAfterList: true };
 }
 
 function invalidMatch(reason: string): TroupeError {

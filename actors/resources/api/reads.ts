@@ -3,7 +3,7 @@
 // `resourceVersion=0`: while the store is unavailable, a recently confirmed view answers it, with a warning.
 // A user's kind that is too large for the view is listed from the store, and loaded for as long as it is watched.
 
-import type { BatchForm } from '../../../messaging/batch-form.ts';
+import { AFTER_LIST, type BatchForm } from '../../../messaging/batch-form.ts';
 import { HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, isCustomPlural, isUnboundedPlural, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, Entry, Headers, Message } from '../../../messaging/ports.ts';
@@ -187,7 +187,7 @@ export class ReadHandler {
     const version = Number(options.resourceVersion ?? 0);
     const isInitial = options.sendInitialEvents ?? version === 0;
     const view =
-      (!isInitial && version > 0 && (await this.viewAt(kind.plural, version))) ||
+      (given.message.headers[HEADER.batch] === AFTER_LIST && (await this.viewAt(kind.plural, version))) ||
       (await this.viewFor(kind.plural, version, allowsStale(options), isInitial ? 0 : version)).view;
     // The store never issued this revision, as after a restore. Waiting for it would skip the changes until then.
     if (view.revision < version) throw revisionTooLargeError('GONE', version, view);
@@ -218,7 +218,7 @@ export class ReadHandler {
     return plural === 'events' ? this.events.startedView : this.host.view.ofKind(plural, since);
   }
 
-  /** The view, if a watch from this revision can start in it without a confirmation: it gets all later changes. */
+  /** The view, if it has reached the revision and could keep a watch open. */
   private async viewAt(plural: string, revision: number): Promise<View | undefined> {
     const view = await this.startedView(plural, revision);
     return view?.isSynced && view.freshness.isRecent && view.revision >= revision ? view : undefined;

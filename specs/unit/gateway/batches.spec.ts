@@ -93,6 +93,24 @@ test('a burst reaches each watcher in a few messages, with implied managers', as
   expect(messages).toBeLessThan(3 * 103 + 10 * 10);
 });
 
+test('the start of a watch asks the store once, with or without a revision', async () => {
+  const clock = new ManualClock();
+  const { client, take } = await clock.until(countedCluster(clock));
+  const gateway = await withoutTime(clock, gatewayOf(client));
+  const { resourceVersion } = (await clock.until(client.create(map('h0')))).metadata;
+  await clock.advance(1_000);
+  for (const query of ['', '&resourceVersion=0', `&resourceVersion=${Number(resourceVersion) - 1}`]) {
+    take();
+    const events = gateway
+      .open('GET', `${MAPS}?watch=1&labelSelector=set%3Dh${query}`)
+      .then((open) => eventsOf(open, 1));
+    await withoutTime(clock, events);
+    await withoutTime(clock, gateway.request('GET', '/version'));
+    expect([query, take().reads]).toEqual([query, 1]);
+  }
+  await withoutTime(clock, gateway.stop());
+});
+
 test('lists with several pages, one page or no items are the same with and without batches', async () => {
   for (let index = 0; index < 12; index += 1)
     await rig.client.create(map(`b${index}`, { text: 'é'.repeat(15_000) }));
