@@ -5,7 +5,7 @@
 // key does. The revocation list is therefore a function of the view, and a host that was down computes the same list.
 // Only the few seconds in which a running pod moves to a key with less access are in a host's memory.
 import { applicationInbox } from '../../../messaging/application-account.ts';
-import { asTroupeError, decode, encode, respondError } from '../../../messaging/envelope.ts';
+import { decode, encode } from '../../../messaging/envelope.ts';
 import { fromToken, keyOf } from '../../../messaging/identity.ts';
 import type { Permissions } from '../../../messaging/permissions.ts';
 import type { Bucket, Bus, Clock, Message, Timer, Trace } from '../../../messaging/ports.ts';
@@ -43,7 +43,9 @@ import {
 } from '../../access/service-account/pod-identity.ts';
 import type { ServiceGrant } from '../../access/service-grant.ts';
 import { serviceGrantOf } from '../../access/service-grant.ts';
+import { summarize } from '../../resources/index.ts';
 import { plainRecord, updatePlainRecord, type View } from '../../runtime/index.ts';
+import { CredentialQueue } from './credential-queue.ts';
 import { REVOKE_AFTER_MS, reconnectTurn } from './reconnect-turns.ts';
 
 /** Changes within this time share one update. */
@@ -54,6 +56,15 @@ const REPEAT_MS = 15_000;
 const MAX_REVOCATIONS = 5_000;
 /** The servers' clocks may be behind this host's. */
 const KEEP_EXPIRED_MS = 60_000;
+/** The pods of an account are listed again after 1 ms for this many, so that n renewals do not list n pods each. */
+const PODS_PER_REUSE_MS = 10;
+
+interface Replicas {
+  readonly issued: readonly IssuedToPod[];
+  readonly uids: readonly string[];
+  /** On the monotonic clock. */
+  readonly staleAt: number;
+}
 
 interface PodUser {
   readonly keyName: string;
@@ -90,6 +101,7 @@ export interface PodCredentialOptions {
 export class PodCredentials {
   private readonly options: PodCredentialOptions;
   private readonly stops: (() => void)[];
+  private readonly replicas = new WeakMap<KubeObject, Replicas>();
   private timer: (Timer & { readonly isSoon: boolean }) | undefined;
   private updating = Promise.resolve();
   /** The revocations that this host has sent to the servers. */
@@ -102,10 +114,8 @@ export class PodCredentials {
     const { bus, view, cluster } = options;
     this.options = options;
     this.revokeAt = new Map(this.invalid().map(({ publicKey }) => [publicKey, -Infinity]));
-    const serve = (message: Message) =>
-      void this.issue(message)
-        .then((reply) => message.respond(encode(reply)))
-        .catch((error) => respondError(message, asTroupeError(error)));
+    const queue = new CredentialQueue((message) => this.issue(message));
+    const serve = (message: Message) => queue.add(message);
     const requests = bus.subscribe(subjectsOf(cluster).podCredentials, serve, { queue: 'q' });
     const unwatch = view.onChange(() => this.updateSoon(), ['pods', 'serviceaccounts', POD_CREDENTIALS]);
     this.stops = [() => requests.unsubscribe(), unwatch];
@@ -151,7 +161,7 @@ export class PodCredentials {
     if (pod?.spec?.nodeName !== node)
       throw new TroupeError('FORBIDDEN', `pod "${name}" is not bound to node "${node}"`);
     const account = accountOfPod(view, ref)?.record.object;
-    const grant = account && grantHashOf(account);
+    const grant = this.currentGrant(ref);
     if (!account || !grant) return {};
     // An earlier release stored annotations without checking them.
     const problem = identityProblem(account, cluster);
@@ -203,9 +213,8 @@ export class PodCredentials {
     version: string,
     replaces: NonNullable<NodeSupport['replaces']>,
   ): number {
-    const { view, clock, cluster } = this.options;
-    const issued = reconnectingIn(view, account);
-    const uids = [...new Set([uid, ...issued.map(({ pod }) => pod.uid)])].sort();
+    const { clock, cluster } = this.options;
+    const { issued, uids } = this.replicasOf(uid, account);
     const validMs = Math.max(Number(replaces.validMs) || 0, 0);
     const previous = issued.find((one) => one.pod.uid === uid && replaces.version?.startsWith(one.grant));
     const isReduced =
@@ -215,12 +224,28 @@ export class PodCredentials {
       reason: isReduced ? 'reduction' : isSame ? 'expiry' : 'change',
       rank: uids.indexOf(uid),
       count: uids.length,
-      taken: issued.flatMap(({ pod, reconnects }) => (pod.uid === uid ? [] : (reconnects!.at ?? []))),
+      taken: issued.filter(({ pod }) => pod.uid !== uid).map(({ reconnects }) => reconnects!.at ?? -Infinity),
       lifetimeMs: declaredLifetimeMs(account.metadata.annotations),
       validMs,
       usesActors: serviceGrantOf(account) !== undefined,
     } as const;
     return reconnectTurn(request, clock.now());
+  }
+
+  /** The credentials of the account's pods, and their sorted UIDs, which include `uid`. */
+  private replicasOf(uid: string, account: KubeObject): Replicas {
+    const { view, clock } = this.options;
+    const known = this.replicas.get(account);
+    if (known && clock.monotonic() < known.staleAt && known.uids.includes(uid)) return known;
+    const issued = reconnectingIn(view, account);
+    const uids = [...new Set([uid, ...issued.map(({ pod }) => pod.uid)])].sort();
+    const replicas = {
+      issued,
+      uids,
+      staleAt: clock.monotonic() + Math.floor(uids.length / PODS_PER_REUSE_MS),
+    };
+    this.replicas.set(account, replicas);
+    return replicas;
   }
 
   private async signForActors(
@@ -289,7 +314,7 @@ export class PodCredentials {
   /** The hash of the grant that the pod has now. */
   private currentGrant(ref: PodCredentialRequest): string | undefined {
     const account = accountOfPod(this.options.view, ref);
-    return account && grantHashOf(account.record.object);
+    return account && grantHashOf(account);
   }
 
   private schedule(delayMs: number): void {
@@ -345,10 +370,10 @@ export class PodCredentials {
 }
 
 /** Covers what the NATS servers enforce. Hosts check the other kinds, so a change of those needs no new key. */
-function grantHashOf(account: KubeObject): string | undefined {
+const grantHashOf = summarize(({ record: { object: account } }): string | undefined => {
   const [grant, actors] = [declaredGrant(account), declaredActorGrant(account.metadata.annotations)];
   if (!grant && !actors) return undefined;
   // An isolated pod needs a key that it has never had.
   const isIsolated = declaresIsolation(account.metadata.annotations) || undefined;
   return sha256(JSON.stringify({ ...hashedParts(grant), kinds: actors?.kinds, isIsolated })).slice(0, 32);
-}
+});

@@ -40,6 +40,8 @@ export class PodNatsIdentity {
   private current: Variables | undefined;
   /** Renewals run in order, so that an older credential cannot replace a newer one. */
   private renewing: Promise<unknown> = Promise.resolve();
+  /** The renewal that has not begun yet. A host repeats its notification until it has issued the credential. */
+  private waiting: Promise<Variables> | undefined;
   private restored = Promise.resolve();
   private subscription: Subscription | undefined;
   private timer: Timer | undefined;
@@ -116,6 +118,7 @@ export class PodNatsIdentity {
   }
 
   private renewInBackground(): void {
+    if (this.waiting) return;
     this.renew().catch(({ message }: Error) => {
       if (this.isStopped) return;
       this.options.recordEvent('Warning', 'FailedNatsCredential', message);
@@ -130,12 +133,17 @@ export class PodNatsIdentity {
   }
 
   private renew(): Promise<Variables> {
+    if (this.waiting) return this.waiting;
     const renewed = this.renewing
-      .then(() => this.request())
+      .then(() => {
+        this.waiting = undefined;
+        return this.request();
+      })
       .catch((error: Error) => {
         const hasNoSigner = hasCode(error, 'UNAVAILABLE') && error.details.noResponders;
         throw new ConfigProblem(`cannot get a NATS credential: ${hasNoSigner ? NO_SIGNER : error.message}`);
       });
+    this.waiting = renewed;
     this.renewing = renewed.catch(() => {});
     return renewed;
   }
