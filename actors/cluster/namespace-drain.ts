@@ -1,7 +1,8 @@
 // The effect that deletes the objects of a terminating Namespace, and reports those that remain.
-import { fromToken, idOfKey } from '../../messaging/identity.ts';
+import { fromToken, idOfKey, isUnboundedPlural, toToken } from '../../messaging/identity.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { podKind } from '../../schemas/pod/kind.ts';
+import { entriesIn } from '../admission/namespaced.ts';
 import type { EffectScope, PerformEffect } from '../machines/index.ts';
 import { objectBucket, type ViewEntry } from '../runtime/index.ts';
 import type { NamespaceContent } from './namespace-conditions.ts';
@@ -28,7 +29,12 @@ async function contentsOf({ view, world, cluster, self }: EffectScope): Promise<
     view.idle.largeKinds.filter((plural) => view.idle.summaryIfLarge(plural)!.namespaces.has(self.name));
   do await Promise.all(large().map((plural) => view.idle.load(plural)));
   while (!large().every((plural) => view.idle.isWhole(plural)));
-  return [...view.everything()].filter(({ key }) => idOfKey(key).namespace === self.name);
+  return [...view.plurals()].flatMap((plural) => {
+    if (!isUnboundedPlural(plural)) return entriesIn(view, plural, self.name);
+    // An index would keep all idle records of the kind in the view.
+    const prefix = `${plural}.${toToken(self.name)}.`;
+    return [...view.all(plural)].filter(({ key }) => key.startsWith(prefix));
+  });
 }
 
 /** Returns the first errors. The next round retries every object that still exists. */

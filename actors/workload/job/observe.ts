@@ -1,12 +1,13 @@
 // Summarises the pods of a Job for its machine.
 
-import { keyOf } from '../../../messaging/identity.ts';
+import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { finalPhaseOf } from '../../../migrations/records/workloads.ts';
 import { isConditionTrue } from '../../../schemas/conditions.ts';
+import { controllerOf } from '../../../schemas/owner.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { podKind } from '../../../schemas/pod/kind.ts';
 import { JOB_INDEX, JOB_TRACKING } from '../../../schemas/workload/well-known-keys.ts';
-import { type DependentsOutdated, type ObserveScope, summarize } from '../../resources/index.ts';
+import { type DependentsOutdated, type ObserveScope, summarize, ViewIndex } from '../../resources/index.ts';
 import type { ViewEntry } from '../../runtime/index.ts';
 import { type Adoptable, Adoption } from '../adoption.ts';
 import { podId } from '../pods.ts';
@@ -25,14 +26,34 @@ export const adoption = new Adoption(podKind, podSummary, JOB_TRACKING);
 
 export function observePods(scope: ObserveScope<JobContext>): JobObserved | DependentsOutdated | undefined {
   if (isManagedElsewhere(scope.context)) return undefined;
-  const owned = scope.owned(podKind);
+  const owned = unreleasedPods(scope);
   return (
     adoption.observe(scope, owned, () => !scope.context.outcome) ?? countPods(scope, owned.map(podSummary))
   );
 }
 
-/** Omits the pods that the Job has counted and released. */
-function countPods(scope: ObserveScope<JobContext>, all: readonly JobPodSummary[]): JobObserved {
+const jobOf = summarize(({ record }) => {
+  const controller = controllerOf(record.object);
+  return controller?.kind === 'Job' ? controller.uid : undefined;
+});
+
+const unreleasedByJob = new ViewIndex(podKind.plural, (entry) => {
+  const uid = jobOf(entry);
+  if (uid === undefined) return [];
+  const { state, hasFinalizer } = podSummary(entry).observed;
+  return hasFinalizer || state === 'running' ? [uid] : [];
+});
+
+/** Does not read the pods that the Job has counted and released, which stay until it is deleted. */
+function unreleasedPods(scope: ObserveScope<JobContext>): ViewEntry[] {
+  const { object, pods } = scope.context;
+  const { uid = '' } = object.metadata;
+  const indexed = Array.from(unreleasedByJob.get(scope.view, uid).keys(), (key) => idOfKey(key).name);
+  const references = () => [...new Set([...indexed, ...Object.keys(pods)])];
+  return scope.watched({ kind: podKind, references }).filter((entry) => jobOf(entry) === uid);
+}
+
+function countPods(scope: ObserveScope<JobContext>, unreleased: readonly JobPodSummary[]): JobObserved {
   const {
     context: {
       object: { metadata, spec },
@@ -42,10 +63,6 @@ function countPods(scope: ObserveScope<JobContext>, all: readonly JobPodSummary[
   } = scope;
   const { uid = '', generation = 1, namespace } = metadata;
   const policy = spec!.podFailurePolicy;
-  const unreleased = all.filter(
-    ({ observed: { name, state, hasFinalizer } }) =>
-      hasFinalizer || state === 'running' || Object.hasOwn(pods, name),
-  );
   const observed = unreleased.map(
     ({ failure, observed: pod }): ObservedJobPod => ({
       ...pod,

@@ -204,6 +204,11 @@ export class View {
     this.ownWrites.set(key, { value, record, isModifiedInPlace }, value.length);
   }
 
+  /** @internal The kinds that have had an entry. */
+  plurals(): Iterable<string> {
+    return this.kinds.keys();
+  }
+
   /** All entries of all kinds. */
   *everything(): Iterable<ViewEntry> {
     for (const entries of this.kinds.values()) yield* entries.values();
