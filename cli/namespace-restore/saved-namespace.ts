@@ -63,6 +63,7 @@ export class SavedNamespace {
   readonly #records: ReadonlyMap<string, StoredRecord>;
   /** The kinds of the parameters of ValidatingAdmissionPolicies. */
   readonly #parameterKinds: readonly Pick<KubeObject, 'apiVersion' | 'kind'>[];
+  #handles: ReadonlySet<string | undefined> | undefined;
   #lastWriteAt: number | undefined;
 
   /** Errors: `SETUP` if the backup lacks the namespace, or a part of it. */
@@ -95,8 +96,12 @@ export class SavedNamespace {
 
   /** A backup does not store its time, but has the contents of the snapshots that were complete then. */
   isOlderThan({ handle, takenAt }: CatalogEntry): boolean {
-    const contents = savedObjects<SnapshotContent>({ records: [...this.#records.values()] }, CONTENTS);
-    if (contents.some(({ status }) => status?.snapshotHandle === handle)) return false;
+    this.#handles ??= new Set(
+      savedObjects<SnapshotContent>({ records: [...this.#records.values()] }, CONTENTS).map(
+        ({ status }) => status?.snapshotHandle,
+      ),
+    );
+    if (this.#handles.has(handle)) return false;
     this.#lastWriteAt ??= [...this.#records.values()].reduce(
       (last, stored) => Math.max(last, writtenAt(stored)),
       0,

@@ -108,7 +108,8 @@ export function buildClusterMap(given: Iterable<Item>, filter: Filter = {}): Clu
   rows.sort((left, right) => RANK[left.health] - RANK[right.health] || (left.id < right.id ? -1 : 1));
   const pods = kept.filter(isPod);
   const podsOn = groupByEach(pods, ({ node }) => (node ? [node] : []));
-  const nodes = items.filter((item) => isNode(item) && (podsOn.has(item.name) || kept.includes(item)));
+  const keptNodes = new Set(kept.filter(isNode));
+  const nodes = items.filter((item) => isNode(item) && (podsOn.has(item.name) || keptNodes.has(item)));
   const shown = new Set([...nodes, ...attached]);
   for (const { tree } of rows) for (const item of membersOf(tree)) shown.add(item);
   return {

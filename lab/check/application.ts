@@ -1,4 +1,5 @@
 // The workloads of a set of valid manifests, each with the Services, budgets and autoscaler that refer to it.
+import { groupBy } from '../../schemas/group-by.ts';
 import type { Kinds } from '../../schemas/kind-types.ts';
 import { BUILT_IN } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -7,7 +8,7 @@ import type { Container } from '../../schemas/pod/container.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
 import { isSidecar } from '../../schemas/pod/resource-amounts.ts';
-import { matches, selectorOf } from '../../schemas/selector.ts';
+import { matches, type Selector, selectorOf } from '../../schemas/selector.ts';
 import type { Service } from '../../schemas/service/kind.ts';
 import type { PodTemplate } from '../../schemas/workload/pod-template.ts';
 import { labelOf } from '../engine/objects.ts';
@@ -80,7 +81,12 @@ export function applicationOf(given: readonly KubeObject[]): Application {
   const objects = given.map((object) => (object.spec || object.webhooks ? withoutNulls(object) : object));
   const isWorkload = (object: KubeObject): boolean =>
     TEMPLATE_PATHS.has(object.kind) && !!BUILT_IN.of(object);
-  return { objects, workloads: objects.filter(isWorkload).map((object) => workloadOf(object, objects)) };
+  const byNamespace = groupBy(objects, ({ metadata }) => metadata.namespace);
+  const referrers = new Map([...byNamespace].map(([namespace, all]) => [namespace, referrersIn(all)]));
+  const workloads = objects
+    .filter(isWorkload)
+    .map((object) => workloadOf(object, referrers.get(object.metadata.namespace ?? 'default')));
+  return { objects, workloads };
 }
 
 /** The pod spec of a workload that has not been validated. Undefined for other objects. */
@@ -100,14 +106,35 @@ export function objectsOf<Plural extends keyof Kinds>(
   return objects.filter((object) => BUILT_IN.of(object)?.plural === plural) as Kinds[Plural][];
 }
 
-function workloadOf(object: KubeObject, objects: readonly KubeObject[]): Workload {
+/** The objects of one namespace that can refer to a workload, with the tests of their selectors. */
+function referrersIn(objects: readonly KubeObject[]) {
+  return {
+    autoscalers: objectsOf(objects, 'horizontalpodautoscalers'),
+    services: objectsOf(objects, 'services').map((one) =>
+      selecting(one, () => serviceSelector(one) && { matchLabels: one.spec!.selector }),
+    ),
+    budgets: objectsOf(objects, 'poddisruptionbudgets').map((one) =>
+      selecting(one, () => one.spec?.selector),
+    ),
+  };
+}
+
+/** The test returns the object if it selects the labels. The selector is parsed once, at the first test. */
+function selecting<T>(object: T, selectorIn: () => Parameters<typeof selectorOf>[0]) {
+  let selector: Selector | undefined;
+  return (labels: Workload['podLabels']): T[] => {
+    selector ??= orThrow(selectorOf(selectorIn()));
+    return matches(selector, labels) ? [object] : [];
+  };
+}
+
+function workloadOf(object: KubeObject, { autoscalers, services, budgets } = referrersIn([])): Workload {
   const { kind, metadata } = object;
   const { namespace = 'default', name } = metadata;
   const templatePath = TEMPLATE_PATHS.get(kind)!;
   const template = valueAt(object, templatePath) as PodTemplate;
   const podLabels = template.metadata?.labels ?? {};
-  const neighbors = objects.filter((other) => other.metadata.namespace === namespace);
-  const autoscaler = objectsOf(neighbors, 'horizontalpodautoscalers').find(
+  const autoscaler = autoscalers.find(
     ({ spec }) => spec?.scaleTargetRef.kind === kind && spec.scaleTargetRef.name === name,
   );
   const replicas = (object.spec?.replicas as number | undefined) ?? 1;
@@ -121,12 +148,8 @@ function workloadOf(object: KubeObject, objects: readonly KubeObject[]): Workloa
     podPath: templatePath ? `${templatePath}.spec` : 'spec',
     podLabels,
     replicas: autoscaler && replicas > 0 ? (autoscaler.spec!.minReplicas ?? 1) : replicas,
-    services: objectsOf(neighbors, 'services').filter(
-      (service) => serviceSelector(service) && selects({ matchLabels: service.spec!.selector }, podLabels),
-    ),
-    budgets: objectsOf(neighbors, 'poddisruptionbudgets').filter(({ spec }) =>
-      selects(spec?.selector, podLabels),
-    ),
+    services: services.flatMap((test) => test(podLabels)),
+    budgets: budgets.flatMap((test) => test(podLabels)),
     autoscaler,
   };
 }

@@ -1,6 +1,8 @@
 // The types of a diagnosis, and the lookups that its rules share. Pure.
+
 import { lastSeen } from '../columns/events.ts';
 import type { Event } from '../event.ts';
+import { groupByEach } from '../group-by.ts';
 import type { KubeObject } from '../object.ts';
 
 /** The objects that a diagnosis may read. */
@@ -44,10 +46,26 @@ export function neighbors<T = KubeObject>({ metadata }: KubeObject, kind: string
   return objects.list(kind, metadata.namespace ?? '') as readonly T[] | undefined;
 }
 
+/** Returns a lookup in a list. Each list is indexed once, since every object of a diagnosis searches the same lists. */
+export function indexedBy<T>(termsOf: (object: T) => Iterable<unknown>) {
+  const indexes = new WeakMap<readonly T[], Map<unknown, T[]>>();
+  return (list: readonly T[] | undefined, term: unknown): readonly T[] => {
+    if (!list) return [];
+    if (!indexes.has(list)) indexes.set(list, groupByEach(list, termsOf));
+    return indexes.get(list)!.get(term) ?? [];
+  };
+}
+
+const withName = indexedBy<KubeObject>(({ metadata }) => [metadata.name]);
+const withOwner = indexedBy<KubeObject>(
+  ({ metadata }) => new Set(metadata.ownerReferences?.map(({ uid }) => uid)),
+);
+const withSubject = indexedBy<Event>(({ involvedObject }) => [involvedObject?.uid]);
+
 /** `isMissing` is true only if the kind could be read. */
 export function lookUp(kind: string, namespace: string, name: string, objects: ClusterObjects) {
   const all = objects.list(kind, namespace);
-  const object = all?.find(({ metadata }) => metadata.name === name);
+  const object = withName(all, name).at(0);
   return { object, isMissing: all !== undefined && !object };
 }
 
@@ -59,21 +77,24 @@ export function childrenOf(
 ): KubeObject[] {
   const createdAt = ({ metadata }: KubeObject) => Date.parse(metadata.creationTimestamp ?? '') || 0;
   return kinds
-    .flatMap((kind) => neighbors(owner, kind, objects) ?? [])
-    .filter(({ metadata }) => metadata.ownerReferences?.some(({ uid }) => uid === owner.metadata.uid))
+    .flatMap((kind) => withOwner(neighbors(owner, kind, objects), owner.metadata.uid))
     .sort((left, right) => createdAt(right) - createdAt(left));
+}
+
+const eventsNear = ({ metadata }: KubeObject, objects: ClusterObjects) =>
+  objects.list('Event', metadata.namespace ?? 'default') as readonly Event[] | undefined;
+
+function newestOf(events: readonly Event[]): Event | undefined {
+  const seenAt = (event: Event) => Date.parse(lastSeen(event) ?? '') || 0;
+  return events.reduce<Event | undefined>(
+    (newest, one) => (newest && seenAt(newest) > seenAt(one) ? newest : one),
+    undefined,
+  );
 }
 
 /** The newest Event in the object's namespace that passes the test. */
 export function newestEvent(near: KubeObject, objects: ClusterObjects, test: (event: Event) => boolean) {
-  const seenAt = (event: Event) => Date.parse(lastSeen(event) ?? '') || 0;
-  const events = (objects.list('Event', near.metadata.namespace ?? 'default') ?? []) as readonly Event[];
-  return events
-    .filter(test)
-    .reduce<Event | undefined>(
-      (newest, one) => (newest && seenAt(newest) > seenAt(one) ? newest : one),
-      undefined,
-    );
+  return newestOf((eventsNear(near, objects) ?? []).filter(test));
 }
 
 /** The newest Event about the object that has one of these reasons, and whose message matches. */
@@ -83,11 +104,9 @@ export function eventAbout(
   objects: ClusterObjects,
   text = /^/,
 ) {
-  return newestEvent(
-    object,
-    objects,
-    ({ involvedObject, reason = '', message = '' }) =>
-      involvedObject?.uid === object.metadata.uid && reasons.includes(reason) && text.test(message),
+  const events = withSubject(eventsNear(object, objects), object.metadata.uid);
+  return newestOf(
+    events.filter(({ reason = '', message = '' }) => reasons.includes(reason) && text.test(message)),
   );
 }
 

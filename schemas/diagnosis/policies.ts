@@ -34,9 +34,14 @@ export function peerOf({ metadata: { namespace = '', labels = {} } }: Pod, objec
   return { type: 'pod', namespace, labels, namespaceLabels: object && (object.metadata.labels ?? {}) };
 }
 
+/** Each pod is compared with the same selectors. */
+const parsedSelectors = new WeakMap<LabelSelector, ReturnType<typeof selectorOf>>();
+
 function selects(selector: LabelSelector | undefined, labels: Labels | undefined): boolean {
-  const parsed = selectorOf(selector ?? {});
-  return !labels || (parsed._tag === 'Right' && matches(parsed.right, labels));
+  if (!selector || !labels) return true;
+  const parsed = parsedSelectors.get(selector) ?? selectorOf(selector);
+  parsedSelectors.set(selector, parsed);
+  return parsed._tag === 'Right' && matches(parsed.right, labels);
 }
 
 function isSelected(

@@ -4,7 +4,7 @@ import type { NetworkPolicy } from '../network-policy.ts';
 import type { Pod } from '../pod/kind.ts';
 import type { Ingress } from '../service/ingress.ts';
 import type { Service } from '../service/kind.ts';
-import { type ClusterObjects, neighbors } from './cause.ts';
+import { type ClusterObjects, indexedBy, neighbors } from './cause.ts';
 import { blockingPolicies, type Destination, type Peer, peerOf, rulesOf } from './policies.ts';
 
 export type ServicePort = NonNullable<NonNullable<Service['spec']>['ports']>[number];
@@ -82,21 +82,23 @@ export function strayPods(servicePort: ServicePort, pods: readonly Pod[]): Pod[]
     declaredPorts(pod).some(({ containerPort }) => containerPort === destinationOf(servicePort, pod)?.number);
   const programOf = ({ spec }: Pod): string =>
     JSON.stringify(spec?.containers.map(({ image, command, args }) => [image, command, args]));
-  const servers = pods.filter(declares).map(programOf);
-  if (servers.length === 0) return [];
+  const servers = new Set(pods.filter(declares).map(programOf));
+  if (servers.size === 0) return [];
   return pods.filter(
     (pod) =>
       destinationOf(servicePort, pod) &&
       !declares(pod) &&
-      (declaredPorts(pod).length > 0 || !servers.includes(programOf(pod))),
+      (declaredPorts(pod).length > 0 || !servers.has(programOf(pod))),
   );
 }
 
+const byIsController = indexedBy<Pod>(({ spec }) => [
+  spec?.containers.some(({ image = '' }) => CONTROLLER_IMAGE.test(image)),
+]);
+
 /** Who sends the requests of an Ingress: a pod of another namespace, or one beside it that may be a controller. */
 export function controllersFor(ingress: Ingress, objects: ClusterObjects): Peer[] {
-  const local = (neighbors<Pod>(ingress, 'Pod', objects) ?? []).filter(({ spec }) =>
-    spec?.containers.some(({ image = '' }) => CONTROLLER_IMAGE.test(image)),
-  );
+  const local = byIsController(neighbors<Pod>(ingress, 'Pod', objects), true);
   return [{ type: 'elsewhere' }, ...local.map((pod) => peerOf(pod, objects))];
 }
 

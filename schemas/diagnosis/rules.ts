@@ -16,6 +16,7 @@ import {
   eventAbout,
   type Finding,
   failure,
+  indexedBy,
   lookUp,
   neighbors,
   type Problem,
@@ -128,11 +129,16 @@ const cronJob: Rule<Kinds['cronjobs']> = (object, objects) => {
   return isHealthy ? undefined : waiting('JobNotComplete', 'its newest Job has not completed', [newest]);
 };
 
+const withLabel = indexedBy<Pod>(({ metadata }) => Object.entries(metadata.labels ?? {}).map(String));
+
 function selectedPods(object: Kinds['services'], objects: ClusterObjects): Pod[] {
   const selector = Object.entries(object.spec?.selector ?? {});
-  return (neighbors<Pod>(object, 'Pod', objects) ?? []).filter(
-    ({ metadata }) =>
-      selector.length > 0 && selector.every(([name, value]) => metadata.labels?.[name] === value),
+  const all = neighbors<Pod>(object, 'Pod', objects);
+  const [fewest = []] = selector
+    .map((label) => withLabel(all, String(label)))
+    .sort((a, b) => a.length - b.length);
+  return fewest.filter(({ metadata }) =>
+    selector.every(([name, value]) => metadata.labels?.[name] === value),
   );
 }
 
@@ -145,13 +151,11 @@ function blockedRequests(
   peers: readonly Peer[],
   objects: ClusterObjects,
 ): Problem | undefined {
-  const blockages = selectedPods(object, objects)
-    .filter(isServing)
-    .map((pod) =>
-      blockageOf({ isolated: pod, direction: 'ingress' }, { peers, servicePort, to: pod }, objects),
-    );
-  const [first] = blockages;
-  if (!first || blockages.includes(undefined)) return undefined;
+  const pods = selectedPods(object, objects).filter(isServing);
+  const blockageAt = (pod: Pod) =>
+    blockageOf({ isolated: pod, direction: 'ingress' }, { peers, servicePort, to: pod }, objects);
+  const first = pods[0] && blockageAt(pods[0]);
+  if (!first || !pods.slice(1).every(blockageAt)) return undefined;
   return failure(
     'BlockedByNetworkPolicy',
     `NetworkPolicy "${first.policy.metadata.name}" ${first.message} (${first.path})`,

@@ -1,0 +1,71 @@
+// A diagnosis reads each object a fixed number of times, however many others it examines.
+import { applicationOf } from '../../../lab/check/application.ts';
+import { diagnose, indexObjects } from '../../../schemas/diagnosis/diagnose.ts';
+
+const range = (count: number) => [...Array(count).keys()];
+
+/** A Deployment with its ReplicaSet, Service, Ingress, pods and Events. */
+function service(name: string, replicas: number, isReady: boolean): any[] {
+  const labels = { instance: 'shop', name };
+  const object = (apiVersion: string, kind: string, suffix: unknown, rest: object, owner?: string) => {
+    const ownerReferences = owner && [{ uid: `${owner} ${name}` }];
+    const metadata = { namespace: 'default', name: `${name}${suffix}`, uid: `${kind} ${name}${suffix}` };
+    return { apiVersion, kind, metadata: { ...metadata, labels, ownerReferences }, ...rest };
+  };
+  const containers = [{ name: 'main', image: 'app', ports: [{ containerPort: 80 }] }];
+  const spec = { replicas, template: { metadata: { labels }, spec: { containers } } };
+  const counts = { spec, status: { updatedReplicas: replicas, readyReplicas: isReady ? replicas : 0 } };
+  const status = { phase: 'Pending', conditions: [{ type: 'Ready', status: isReady ? 'True' : 'False' }] };
+  const defaultBackend = { service: { name, port: { number: 80 } } };
+  return [
+    object('apps/v1', 'Deployment', '', counts),
+    object('apps/v1', 'ReplicaSet', '', counts, 'Deployment'),
+    object('v1', 'Service', '', { spec: { selector: labels, ports: [{ port: 80 }] } }),
+    object('networking.k8s.io/v1', 'Ingress', '', { spec: { defaultBackend } }),
+    ...range(replicas).flatMap((index) => [
+      object('v1', 'Pod', index, { spec: { nodeName: 'n1', containers }, status }, 'ReplicaSet'),
+      object('v1', 'Event', index, { reason: 'Scheduled', involvedObject: { uid: `Pod ${name}${index}` } }),
+    ]),
+  ];
+}
+
+/** The fields that `work` reads, for each object. */
+function readsOfEach(objects: any[], work: (counted: any[]) => void): number {
+  let reads = 0;
+  const get = (target: object, field: PropertyKey) => {
+    reads += 1;
+    return Reflect.get(target, field);
+  };
+  work(objects.map((object) => new Proxy(object, { get })));
+  return reads / objects.length;
+}
+
+test('the cause of a Deployment whose pods all wait', () => {
+  const reads = (replicas: number) =>
+    readsOfEach(service('web', replicas, false), (all) =>
+      expect(diagnose(all[0], indexObjects(all))).toHaveLength(3),
+    );
+  expect(reads(200)).toBeLessThan(1.2 * reads(20));
+});
+
+test.each([true, false])('the causes of all workloads, Services and Ingresses, if ready is %s', (isReady) => {
+  const reads = (count: number) =>
+    readsOfEach(
+      range(count).flatMap((index) => service(`s${index}x`, 5, isReady)),
+      (all) => {
+        const objects = indexObjects(all);
+        const tops = all.filter(({ kind }) => /Deployment|Service|Ingress/.test(kind));
+        expect(tops.filter((one) => diagnose(one, objects).length > 0)).toHaveLength(isReady ? 0 : 3 * count);
+      },
+    );
+  expect(reads(100)).toBeLessThan(1.2 * reads(10));
+});
+
+test('the workloads of an application that `sim check` reads', () => {
+  const reads = (count: number) =>
+    readsOfEach(
+      range(count).flatMap((index) => service(`s${index}x`, 1, true)),
+      (all) => expect(applicationOf(all).workloads.map(({ services }) => services.length)).toContain(1),
+    );
+  expect(reads(100)).toBeLessThan(1.2 * reads(10));
+});
