@@ -138,6 +138,11 @@ export function compareQuantities(a: string, b: string): number {
 
 /** The exact sum, in the format of the first that is not zero. */
 export function addQuantities(...texts: readonly string[]): string {
+  return sumOfQuantities(texts);
+}
+
+/** {@link addQuantities} for a list of any length. */
+export function sumOfQuantities(texts: readonly string[]): string {
   let sum = 0n;
   let format: QuantityFormat | undefined;
   for (const text of texts) {

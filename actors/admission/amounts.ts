@@ -2,25 +2,26 @@
 
 import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
 import { isSidecar } from '../../schemas/pod/resource-amounts.ts';
-import { addQuantities, compareQuantities } from '../../schemas/quantity.ts';
+import { addQuantities, compareQuantities, sumOfQuantities } from '../../schemas/quantity.ts';
 
 export type Amounts = Readonly<Record<string, string>>;
 
-function combine(lists: readonly (Amounts | undefined)[], join: (a: string, b: string) => string): Amounts {
-  const result: Record<string, string> = {};
+function combine(lists: readonly (Amounts | undefined)[], join: (amounts: string[]) => string): Amounts {
+  const byName = new Map<string, string[]>();
   for (const list of lists) {
-    for (const name in list)
-      result[name] = Object.hasOwn(result, name) ? join(result[name]!, list[name]!) : list[name]!;
+    for (const name in list) if (!byName.get(name)?.push(list[name]!)) byName.set(name, [list[name]!]);
   }
+  const result: Record<string, string> = {};
+  for (const [name, amounts] of byName) result[name] = amounts.length > 1 ? join(amounts) : amounts[0]!;
   return result;
 }
 
 export function sum(lists: readonly (Amounts | undefined)[]): Amounts {
-  return combine(lists, addQuantities);
+  return combine(lists, sumOfQuantities);
 }
 
 export function largest(lists: readonly (Amounts | undefined)[]): Amounts {
-  return combine(lists, (a, b) => (compareQuantities(a, b) < 0 ? b : a));
+  return combine(lists, (amounts) => amounts.reduce((a, b) => (compareQuantities(a, b) < 0 ? b : a)));
 }
 
 /** The amounts by which `after` exceeds `before`. */

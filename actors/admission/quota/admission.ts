@@ -1,8 +1,8 @@
 // Quota admission: before a write is committed, it reserves its additional usage with each quota of the namespace.
 
-import { idOfKey, keyOf } from '../../../messaging/identity.ts';
+import { keyOf } from '../../../messaging/identity.ts';
 import { backOff } from '../../../schemas/back-off.ts';
-import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { ResourceQuota } from '../../../schemas/resource-quota.ts';
 import {
@@ -13,21 +13,16 @@ import {
 } from '../../resources/index.ts';
 import { type Amounts, increase } from '../amounts.ts';
 import { sortedEntriesIn } from '../namespaced.ts';
-import type { QuotaReserve, ReserveAnswer } from './events.ts';
 import { quotaExceededMessage } from './ledger.ts';
+import { BUSY_MS, quotaRequestsOf } from './requests.ts';
 import { chargeOf, isInScope, kindsLimitedBy, limitedKinds, QUOTAS, storedUsage, usageOf } from './usage.ts';
 
-/**
- * The maximum waits of a write: for a busy quota, and for the outcome of other writes that reserved the remaining
- * quota.
- */
-const BUSY_MS = 10_000;
+/** The maximum wait of a write for the outcome of other writes that reserved the remaining quota. */
 const CONTENDED_MS = 2_000;
 const FIRST_RETRY_MS = 5;
 const MAX_RETRY_MS = 250;
-const SENDER = { from: 'host' };
 
-interface Charge {
+interface QuotaCharge {
   readonly key: string;
   readonly quota: ResourceQuota;
   readonly amounts: Amounts;
@@ -39,8 +34,8 @@ export const QUOTA_ADMISSION: readonly AdmissionPlugin[] = [
     kinds: '*',
     isActive: ({ view }) => view.count(QUOTAS) > 0,
     reserve(request, host) {
-      if (chargesOf(request, host).length === 0) return undefined;
-      return request.dryRun ? checkStored(request, host) : reserve(request, host);
+      const [first] = chargesOf(request, host);
+      return first && (request.dryRun ? checkStored(request, host) : reserve(first, request, host));
     },
   },
   {
@@ -56,13 +51,14 @@ export const QUOTA_ADMISSION: readonly AdmissionPlugin[] = [
 function chargesOf(
   { id, object, oldObject, subresource }: AdmissionRequest,
   { view, world }: AdmissionHost,
-): Charge[] {
+  except?: ReadonlySet<string>,
+): QuotaCharge[] {
   if (view.count(QUOTAS) === 0 || subresource === 'status') return [];
   const nowMs = world.clock.now();
   return sortedEntriesIn(view, QUOTAS, id.namespace).flatMap((entry) => {
     const quota = entry.record.object;
     // When a quota is recreated, the view may still show the deleted quota with the same name.
-    if (entry.key === keyOf(id)) return [];
+    if (entry.key === keyOf(id) || except?.has(entry.key)) return [];
     if (!kindsLimitedBy(entry).has(id.plural) || quota.metadata.deletionTimestamp) return [];
     const [spec, usage] = [quota.spec!, usageOf(id.plural, object)];
     const missing =
@@ -101,66 +97,44 @@ async function checkStored(request: AdmissionRequest, host: AdmissionHost): Prom
   }
 }
 
-async function reserve(request: AdmissionRequest, host: AdmissionHost): Promise<void> {
+async function reserve(first: QuotaCharge, request: AdmissionRequest, host: AdmissionHost): Promise<void> {
   const { clock, random } = host.world;
   const token = random.token(12);
   const granted = new Set<string>();
   const contacted = new Set<string>();
-  const release = () => {
-    for (const key of contacted) {
-      // A reservation that is not released expires.
-      host.router.ask(idOfKey(key), { type: 'quota.release', tokens: [token] }, SENDER).catch(() => {});
-    }
+  const requests = quotaRequestsOf(host);
+  const { id, revision: replaces = 0, requestId } = request;
+  const write = { token, key: keyOf(id), replaces, requestId };
+  const release = (isStored: boolean) => {
+    for (const key of contacted) requests.release(key, token, isStored);
   };
   const since = clock.monotonic();
-  const next = () => chargesOf(request, host).find(({ key }) => !granted.has(key));
+  const next = () => chargesOf(request, host, granted)[0];
   try {
     // All writes take quotas in the same order, so they cannot block each other.
     // Not retry(): one back-off spans all quotas, and the next quota is chosen again after each reply.
-    for (let charge = next(), refusals = 0; charge; charge = next()) {
-      contacted.add(charge.key);
-      const { granted: isGranted, exceeded } = await requestReservation(charge, token, request, host);
+    for (let charge: QuotaCharge | undefined = first, refusals = 0; charge; charge = next()) {
+      const { key, quota, amounts } = charge;
+      contacted.add(key);
+      const generation = quota.metadata.generation!;
+      const { granted: isGranted, exceeded } = await requests.reserve(key, { ...write, generation, amounts });
       const waitedMs = clock.monotonic() - since;
       if (waitedMs >= BUSY_MS) {
-        throw new TroupeError('UNAVAILABLE', `status unknown for quota: ${charge.quota.metadata.name}`);
+        throw new TroupeError('UNAVAILABLE', `status unknown for quota: ${quota.metadata.name}`);
       }
       if (isGranted) {
-        granted.add(charge.key);
+        granted.add(key);
         continue;
       }
-      contacted.delete(charge.key);
+      contacted.delete(key);
       // The quota may not have counted a deletion yet, and the writes that it has granted may still fail.
       if (exceeded) await checkStored(request, host);
       if (exceeded && waitedMs >= CONTENDED_MS) throw forbidden(request.id, exceeded);
       await clock.sleep(backOff(refusals++, FIRST_RETRY_MS, MAX_RETRY_MS));
     }
   } catch (error) {
-    release();
+    release(false);
     throw error;
   }
-  request.afterCommit((result) => result !== 'unsure' && release());
-}
-
-async function requestReservation(
-  { key, quota, amounts }: Charge,
-  token: string,
-  { id, revision: replaces = 0, requestId }: AdmissionRequest,
-  { router }: AdmissionHost,
-): Promise<ReserveAnswer> {
-  const generation = quota.metadata.generation!;
-  const event: QuotaReserve = {
-    type: 'quota.reserve',
-    token,
-    generation,
-    key: keyOf(id),
-    replaces,
-    requestId,
-    amounts,
-  };
-  try {
-    return (await router.ask(idOfKey(key), event, { ...SENDER, withinMs: BUSY_MS })).value as ReserveAnswer;
-  } catch (error) {
-    if (hasCode(error, 'NOT_FOUND', 'TOO_MANY_REQUESTS')) return { granted: false };
-    throw error;
-  }
+  request.afterCommit((result) => result !== 'unsure' && release(result !== undefined));
 }

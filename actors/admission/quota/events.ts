@@ -2,10 +2,9 @@
 import * as t from 'io-ts';
 import type { Amounts } from '../amounts.ts';
 
-/** Reserves the additional usage of a write that is about to be committed. */
-export const QuotaReserve = t.type(
+/** The additional usage of a write that is about to be committed. */
+const Charge = t.type(
   {
-    type: t.literal('quota.reserve'),
     token: t.string,
     /** The generation of the quota for which `amounts` was computed. */
     generation: t.number,
@@ -15,13 +14,27 @@ export const QuotaReserve = t.type(
     requestId: t.string,
     amounts: t.record(t.string, t.string),
   },
+  'Charge',
+);
+export type Charge = t.TypeOf<typeof Charge>;
+
+/** Reserves a charge, and then each of `more`, in one commit. */
+export const QuotaReserve = t.intersection(
+  [t.type({ type: t.literal('quota.reserve'), ...Charge.props }), t.partial({ more: t.array(Charge) })],
   'QuotaReserve',
 );
 export type QuotaReserve = t.TypeOf<typeof QuotaReserve>;
 
 /** A refusal without `exceeded` is temporary: the quota has changed, or has too many open reservations. */
-export const ReserveAnswer = t.intersection(
+const Verdict = t.intersection(
   [t.type({ granted: t.boolean }), t.partial({ exceeded: t.string })],
+  'Verdict',
+);
+export type Verdict = t.TypeOf<typeof Verdict>;
+
+/** A charge without a verdict is sent again. */
+export const ReserveAnswer = t.intersection(
+  [Verdict, t.partial({ more: t.array(Verdict) })],
   'ReserveAnswer',
 );
 export type ReserveAnswer = t.TypeOf<typeof ReserveAnswer>;

@@ -2,7 +2,7 @@
 import { assign, setup } from 'xstate';
 import { machineTypes } from '../../resources/index.ts';
 import type { QuotaEvent } from './events.ts';
-import { decideReservation, type QuotaContext } from './ledger.ts';
+import { type QuotaContext, withReservations } from './ledger.ts';
 
 export const quotaMachine = setup({ types: machineTypes<QuotaContext, QuotaEvent>() }).createMachine({
   id: 'resourcequota',
@@ -13,11 +13,9 @@ export const quotaMachine = setup({ types: machineTypes<QuotaContext, QuotaEvent
       tags: 'settled',
       on: {
         'quota.reserve': {
-          guard: ({ context, event }) =>
-            context.reservations.every(({ token }) => token !== event.token) &&
-            decideReservation(event, context).granted,
-          actions: assign(({ context, event: { token, key, replaces, requestId, amounts, at } }) => ({
-            reservations: [...context.reservations, { token, key, replaces, requestId, amounts, at }],
+          guard: ({ context, event }) => withReservations(event, context, event.at) !== context.reservations,
+          actions: assign(({ context, event }) => ({
+            reservations: withReservations(event, context, event.at),
           })),
         },
         'quota.release': {

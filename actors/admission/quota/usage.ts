@@ -139,7 +139,9 @@ export function chargeOf(usage: Usage, spec: QuotaSpec, nowMs: number): Amounts 
   if (!isInScope(usage, spec)) return {};
   const amounts =
     usage.chargedUntil !== undefined && usage.chargedUntil <= nowMs ? TERMINATED_POD_USAGE : usage.amounts;
-  return Object.fromEntries(Object.entries(amounts).filter(([name]) => spec.hard?.[name] !== undefined));
+  const charge: Record<string, string> = {};
+  for (const name in amounts) if (spec.hard?.[name] !== undefined) charge[name] = amounts[name]!;
+  return charge;
 }
 
 /** `changesAt` is the next time at which the result changes without a write. */

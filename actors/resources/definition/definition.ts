@@ -95,6 +95,8 @@ interface ResourceFields<Own> {
    * Default: no filter.
    */
   readonly needsReconcile?: (entry: ViewEntry<Own>, view: View) => boolean;
+  /** @internal After a reconcile, further changes are gathered for this time. Default: 0. */
+  readonly reconcilePauseMs?: number;
   /**
    * After a client's write, the actor corrects the fields of the status except `clientFields`, and the conditions that
    * it computes or lists in `ownConditions`. A user's kind corrects only what it computes. By default, both lists are

@@ -184,7 +184,8 @@ export class Dispatcher {
     };
     return host.router.ask(id, { type: RECONCILE, cause }, sender).then(({ value }) => {
       const { requeueMs, read = 0 } = (value ?? {}) as Reconciled;
-      return { requeueMs, pauseMs: Math.floor(read / READS_PER_PAUSE_MS) };
+      const { reconcilePauseMs = 0 } = host.registry.get(id.plural) ?? {};
+      return { requeueMs, pauseMs: reconcilePauseMs + Math.floor(read / READS_PER_PAUSE_MS) };
     });
   }
 }

@@ -24,7 +24,7 @@ export const POLICY_MAIL_MESSAGES: readonly MessageRow[] = [
   {
     subject: toQuota,
     from: 'admission',
-    about: 'Reserve usage for a write.',
+    about: 'Reserve usage for one or more writes.',
     body: QuotaReserve,
     answer: ReserveAnswer,
   },

@@ -1,4 +1,5 @@
 // A quota stays exact on several hosts, with crashes, lost writes and lagging views.
+import { answerTo, withReservations } from '../../../actors/admission/quota/ledger.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 
@@ -78,4 +79,49 @@ test('a create whose host crashes after reserving the last unit succeeds on anot
   await clock.advance(1_000);
   expect(await used()).toBe(1);
   await expect(clock.until(create('b'))).rejects.toThrow('exceeded quota');
+});
+
+test('concurrent creates share the commits of their quota, and only those that fit succeed', async () => {
+  const { clock, network, used, create } = await quotaOf(50);
+  let commits = 0;
+  network.faults = {
+    onWrite(_host, _bucket, key) {
+      if (key.startsWith('resourcequotas.')) commits += 1;
+      return { delayMs: 2 };
+    },
+  };
+  const results = await clock.until(
+    Promise.allSettled(Array.from({ length: 60 }, (_, i) => create(`s${i}`))),
+  );
+  await clock.advance(1_000);
+  const refusals = results.flatMap((result) => (result.status === 'rejected' ? result.reason.message : []));
+  expect(refusals).toEqual(Array(10).fill(expect.stringContaining('exceeded quota: team')));
+  expect(await used()).toBe(50);
+  expect(commits).toBeLessThanOrEqual(12);
+});
+
+test('an object that is deleted before its quota has counted it frees its share', async () => {
+  const { clock, secrets, used, create } = await quotaOf(1);
+  for (const name of ['a', 'b', 'c']) await clock.until(create(name).then(() => secrets.delete(name)));
+  await clock.advance(500);
+  expect(await used()).toBe(0);
+});
+
+test('a repeated request grants only the charges that were stored', () => {
+  const charge = (token: string) => ({
+    token,
+    generation: 1,
+    key: `secrets.default.${token}`,
+    replaces: 0,
+    requestId: token,
+    amounts: { secrets: '1' },
+  });
+  const request = { type: 'quota.reserve' as const, ...charge('a'), more: [charge('b')] };
+  const object = { metadata: { name: 'team', generation: 1 }, spec: { hard: { secrets: '2' } } };
+  const count = (secrets: string) => ({ generation: 1, revision: 1, used: { secrets } });
+  const reservations = withReservations(request, { object, count: count('1'), reservations: [] } as never, 0);
+  expect(answerTo(request, { object, count: count('0'), reservations } as never)).toEqual({
+    granted: true,
+    more: [{ granted: false }],
+  });
 });
