@@ -8,7 +8,7 @@
 // `pod.gaveWay` a binding conflict. The delays `replace`, `reorder` and `restop` retry scheduling, the run request and
 // the stop request. `order` is the ID of a run request.
 
-import { and } from 'xstate';
+import { and, not } from 'xstate';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { failedScheduling } from './binding.ts';
 import { boundNodeName, runRequestId } from './context-updates.ts';
@@ -64,6 +64,7 @@ export const podMachine = podSetup.createMachine({
             ],
           },
         ],
+        'object.created': { guard: not('isReleased'), target: 'held' },
         'pod.held': 'held',
         'pod.rejected': { target: 'ended', actions: 'fail' },
         'pod.unplaced': { target: 'unschedulable', actions: 'storeSchedulingFailure' },
