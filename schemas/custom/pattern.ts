@@ -4,16 +4,22 @@ import type { RE2JS } from '@bufbuild/re2';
 import { charge, currentPass } from './budget.ts';
 import { libraries } from './libraries.ts';
 
-type Program = ReturnType<ReturnType<typeof RE2JS.compile>['re2']>['prog'];
+type Engine = ReturnType<ReturnType<typeof RE2JS.compile>['re2']>;
+type Program = Engine['prog'];
 type Matcher = ((text: string) => boolean) & { readonly program: Program };
 
 const INSTRUCTION_COST = 25;
 const UNICODE_CLASS_COST = 20_000;
 /** The parser folds the case of a range one code point at a time. */
 const FOLDED_RANGE_COST = 800_000;
+/** The cached programs may have cost this much to compile, which bounds their size at a few megabytes. */
+const MAX_CACHED_COST = 1_000_000;
 
 /** A matcher caches its states, which changes what a match costs. So no matcher outlives its pass. */
 const matchersByPass = new WeakMap<object, Map<string, Matcher>>();
+/** Programs have no state, and each pass is charged as if it had compiled them. */
+const programs = new Map<string, { readonly engine: Engine; readonly size: number }>();
+let cachedCost = 0;
 
 /** Throws for bad syntax. */
 export function matcherFor(pattern: string): Matcher {
@@ -26,24 +32,41 @@ export function matcherFor(pattern: string): Matcher {
 }
 
 function compile(pattern: string): Matcher {
-  const { re2, programSize } = libraries();
-  charge(parsingCost(pattern));
-  const size = programSize(pattern);
-  charge(size * INSTRUCTION_COST);
-  const compiled = re2.RE2JS.compile(pattern);
-  // Every step of a match that is not cached reads an instruction.
-  const { prog } = compiled.re2();
-  const read = prog.getInst.bind(prog);
-  prog.getInst = (at) => {
-    charge(1);
-    return read(at);
-  };
+  const { engine, size } = chargedProgram(pattern);
+  const own: Engine = Object.create(engine);
+  own.dfa = new (engine.dfa.constructor as new (program: Program) => Engine['dfa'])(engine.prog);
   const matches = (text: string) => {
     // The text is first searched for each literal of the pattern.
     charge(text.length * (1 + size / 200));
-    return compiled.test(text);
+    return own.match(text);
   };
-  return Object.assign(matches, { program: prog });
+  return Object.assign(matches, { program: engine.prog });
+}
+
+function chargedProgram(pattern: string): { engine: Engine; size: number } {
+  const { re2, programSize } = libraries();
+  const parsing = parsingCost(pattern);
+  charge(parsing);
+  const known = programs.get(pattern);
+  const size = known?.size ?? programSize(pattern);
+  charge(size * INSTRUCTION_COST);
+  if (known) return known;
+  const engine = re2.RE2JS.compile(pattern).re2();
+  // Every step of a match that is not cached reads an instruction.
+  const read = engine.prog.getInst.bind(engine.prog);
+  engine.prog.getInst = (at) => {
+    charge(1);
+    return read(at);
+  };
+  const cost = parsing + size * INSTRUCTION_COST;
+  if (cost > MAX_CACHED_COST) return { engine, size };
+  if (cachedCost + cost > MAX_CACHED_COST) {
+    programs.clear();
+    cachedCost = 0;
+  }
+  cachedCost += cost;
+  programs.set(pattern, { engine, size });
+  return { engine, size };
 }
 
 /** The successive matches that do not overlap. A negative `limit` means all. */
