@@ -23,6 +23,9 @@ import { type ApiCertificates, apiAuthoritySecret, issueApiCertificates } from '
 import { publishAuthority } from './in-cluster.ts';
 import { kubeconfigText } from './kubeconfig.ts';
 
+/** A gateway renews as soon as it has started, and then keeps the certificates that it started with. */
+const REUSE_MS = 10_000;
+
 export interface RenewerOptions {
   readonly paths: StateDirectory;
   readonly plan: ClusterPlan | undefined;
@@ -40,6 +43,7 @@ export class CertificateRenewer {
   #addresses: readonly string[] = [];
   #revoked: readonly CertificateRevocation[] = [];
   #attached: { readonly gateway: Gateway; readonly onRenewed: () => void } | undefined;
+  #issued: { readonly inputs: string; readonly atMs: number } | undefined;
   readonly #inTurn = serialQueue();
 
   constructor(options: RenewerOptions) {
@@ -55,7 +59,11 @@ export class CertificateRenewer {
     this.#revoked = stored?.record.object.spec?.certificates ?? [];
     const names = [...addresses, ...(await shareNames(bucket, this.#options.names))];
     const secret = apiAuthoritySecret(paths, plan)!;
-    this.certificates = await issueApiCertificates(secret, cluster, names, this.issueTime());
+    const [inputs, atMs] = [JSON.stringify([secret, names, this.#revoked]), this.issueTime()];
+    if (inputs !== this.#issued?.inputs || Math.abs(atMs - this.#issued.atMs) > REUSE_MS) {
+      this.certificates = await issueApiCertificates(secret, cluster, names, atMs);
+      this.#issued = { inputs, atMs };
+    }
     const { server, authority, proxyClient } = this.certificates;
     await publishAuthority(world, cluster, { certificate: authority, isTemporary: false });
     const checkClient = clientCheck(authority, this.#revoked, world.clock);

@@ -103,3 +103,15 @@ test('recent records stay decoded after a scan, within a budget of bytes', async
     );
   expect(isDecodedAgain()).toBe(true);
 });
+
+test('a large first load stays decoded while the host starts, and is then freed', async () => {
+  const { clock, bucket, view } = await fixture([]);
+  const data = 'x'.repeat(100_000);
+  for (let index = 0; index < 80; index += 1)
+    await bucket.put(`counters.default.p${index}`, encode({ object: { metadata: {}, data }, actor: {} }));
+  await clock.until(view.start());
+  const decoded = () => [...view.all('counters')].filter(({ isCached }) => isCached).length;
+  expect(decoded()).toBe(80);
+  await clock.advance(10_000);
+  expect(decoded()).toBeLessThanOrEqual(42);
+});

@@ -17,6 +17,7 @@ import { type ActorRecord, isErasure, type ObjectIn } from '../record/record.ts'
 import { Backlog, type PastChange } from './backlog.ts';
 import { type ChangeListener, ChangeListeners } from './change-listeners.ts';
 import type { LogEvent, LogOptions } from './compacted-log.ts';
+import { FirstLoad } from './first-load.ts';
 import { Followers } from './followers.ts';
 import { Freshness } from './freshness.ts';
 import { type IdleOptions, IdleRecords } from './idle-records.ts';
@@ -82,7 +83,10 @@ export class View {
   private readonly stopping = new AbortController();
   private readonly gapListeners = new Set<(isReload: boolean) => void>();
   private readonly epochListeners = new Set<() => void>();
-  private readonly decoded = new RecentCache<ViewEntry>(DECODED_BYTES, evict);
+  private readonly firstLoad: FirstLoad;
+  private readonly decoded = new RecentCache<ViewEntry>(DECODED_BYTES, (entry) => {
+    if (this.wasSynced || !this.firstLoad.keeps(entry)) evict(entry);
+  });
   private readonly ownWrites = new RecentCache<OwnWrite>(DECODED_BYTES);
   private latest = 0;
   private received = 0;
@@ -104,6 +108,7 @@ export class View {
     this.recent = new RecentVersions(backlogBytes);
     this.followers = new Followers({ ...options, view: this, bucket: options.selection?.bucket });
     this.waiters = new RevisionWaiters(options.clock);
+    this.firstLoad = new FirstLoad(options.clock, evict);
     const entries = {
       read: (entry: Entry) => this.read(entry),
       add: (now: ViewEntry) => this.addLoaded(now),
@@ -136,6 +141,7 @@ export class View {
 
   stop(): void {
     this.stopping.abort();
+    this.firstLoad.release();
     this.waiters.wakeAll();
   }
 
@@ -487,6 +493,7 @@ export class View {
       this.synced = true;
       this.readEpoch();
     }
+    if (!this.wasSynced) this.firstLoad.ended();
     this.wasSynced = true;
     this.waiters.wakeUpTo(this.latest);
   }
