@@ -209,6 +209,8 @@ export interface WatchOptions {
   readonly onInterrupted?: () => void;
   /** @internal Entries have `replaced` and no values, and a `fromRevision` that is no longer retained is no error. */
   readonly headersOnly?: boolean;
+  /** @internal Changes may arrive this much later, so that those of the period are read together. Default: 0. */
+  readonly gatherMs?: number;
   readonly signal?: AbortSignal;
 }
 

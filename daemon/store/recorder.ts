@@ -5,14 +5,16 @@ import { hasCode } from '../../schemas/errors.ts';
 import { isReplicated, readMembership } from '../members/list.ts';
 import { connectAdmin } from '../members/list-store.ts';
 import { type NatsServer, serverPaths } from '../nats-server/index.ts';
-import { checkpointOf, readCheckpoint, writeCheckpoint } from './checkpoint.ts';
+import { type Checkpoint, readCheckpoint, usableCheckpoint, writeCheckpoint } from './checkpoint.ts';
 import { type PrivateStore, withConnection } from './maintenance.ts';
 import { clusterKey, existingBucket, type StoreAccess, streamName } from './object-stream.ts';
-import { takeSnapshot } from './snapshot.ts';
+import { takeCheckpoint } from './snapshot.ts';
 
 const MIN_INTERVAL_MS = 1_000;
 /** A large checkpoint is written less often, which bounds the write rate. */
 const INTERVAL_MS_PER_KEY = 0.5;
+/** Short enough that a busy key seldom loses a version from its history before the watch has read it. */
+const GATHER_MS = 50;
 const BUCKET_POLL_MS = 100;
 /** nats-server syncs every two minutes. */
 const SYNCED_AFTER_MS = 150_000;
@@ -80,7 +82,7 @@ export class CheckpointRecorder {
       await withConnection(this.#store, this.#server, async (access) => {
         while (!signal.aborted) {
           const bucket = await existingBucket(access);
-          if (bucket) return this.#watch(bucket, await this.#list(access));
+          if (bucket) return this.#watch(bucket, (await this.#checkedIndex()) ?? (await this.#list(access)));
           await access.clock.sleep(BUCKET_POLL_MS, signal);
         }
       }).catch((error: Error) => {
@@ -92,28 +94,38 @@ export class CheckpointRecorder {
     }
   }
 
-  /** Keeps only keys and revisions, so that the snapshot's values can be freed. */
+  /** The store was compared with its checkpoint before this server started, so the first watch continues from that. */
+  async #checkedIndex(): Promise<Index | undefined> {
+    if (this.#index || this.#isReplica || this.#server.adopted) return undefined;
+    const checked = await usableCheckpoint(this.#store.directory, this.#store.cluster);
+    return checked && indexOf(checked);
+  }
+
   async #list(access: StoreAccess): Promise<Index> {
-    const snapshot = await takeSnapshot(access);
+    const found = await takeCheckpoint(access);
     // If the stream was recreated while the server ran, keep the old checkpoint so that the loss is detected.
-    if (!snapshot || snapshot.revision < (this.#index?.revision ?? this.#syncedRevision))
+    if (!found || found.revision < (this.#index?.revision ?? this.#syncedRevision))
       throw new Error('the revision of the store went back');
-    const { keys, revision, clusterRecord } = checkpointOf(snapshot);
-    return { keys: new Map(keys), revision, clusterRecord };
+    return indexOf(found);
   }
 
   async #watch(bucket: Bucket, index: Index): Promise<void> {
     this.#index = index;
     const clusterRecordKey = clusterKey(this.#store.cluster);
-    for await (const event of bucket.watch({ fromRevision: index.revision + 1, signal: this.#stop.signal })) {
+    const options = { headersOnly: true, gatherMs: GATHER_MS, signal: this.#stop.signal };
+    for await (const event of bucket.watch({ ...options, fromRevision: index.revision + 1 })) {
       if (event.type !== 'entry') continue;
-      const { key, revision, operation, value } = event.entry;
+      const { key, revision, operation } = event.entry;
       // The skipped revision may be a compacted tombstone, so list the keys again.
       if (revision > index.revision + 1) return;
+      if (key === clusterRecordKey) {
+        const entry = await bucket.getRevision(key, revision);
+        if (!entry) return;
+        index.clusterRecord = Buffer.from(entry.value).toString('base64');
+      }
       index.revision = revision;
       if (operation === 'put') index.keys.set(key, revision);
       else index.keys.delete(key);
-      if (key === clusterRecordKey) index.clusterRecord = Buffer.from(value).toString('base64');
     }
   }
 
@@ -155,4 +167,8 @@ export class CheckpointRecorder {
     if (message !== this.#lastFailure) this.#log(`cannot update the store checkpoint: ${message}`);
     this.#lastFailure = message;
   }
+}
+
+function indexOf({ keys, revision, clusterRecord }: Checkpoint): Index {
+  return { keys: new Map(keys), revision, clusterRecord };
 }

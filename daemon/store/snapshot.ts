@@ -13,9 +13,10 @@ import {
   withEpoch,
 } from '../../actors/runtime/index.ts';
 import { belongsToCluster, isStandaloneRunning } from '../../actors/user-kinds/adoption.ts';
-import type { Bucket, Entry } from '../../messaging/ports.ts';
+import type { Bucket, Entry, WatchOptions } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { type Checkpoint, checkpointOf } from './checkpoint.ts';
 import {
   clusterKey,
   existingBucket,
@@ -48,7 +49,18 @@ export function isStandalone({ cluster, records }: Snapshot): boolean {
 }
 
 /** Undefined if the cluster has no bucket. Errors: those of the store; `TIMEOUT`. */
-export async function takeSnapshot(access: StoreAccess): Promise<Snapshot | undefined> {
+export function takeSnapshot(access: StoreAccess): Promise<Snapshot | undefined> {
+  return readRecords(access, false);
+}
+
+/** The checkpoint of {@link takeSnapshot}'s result, for which the values need not be read. */
+export async function takeCheckpoint(access: StoreAccess): Promise<Checkpoint | undefined> {
+  const snapshot = await readRecords(access, true);
+  return snapshot && checkpointOf(snapshot);
+}
+
+/** With `omitsValues`, only the cluster record is sure to have its value. */
+async function readRecords(access: StoreAccess, omitsValues: boolean): Promise<Snapshot | undefined> {
   const bucket = await existingBucket(access);
   if (!bucket) return undefined;
   const records = new Map<string, Entry>();
@@ -58,13 +70,17 @@ export async function takeSnapshot(access: StoreAccess): Promise<Snapshot | unde
     const start = revision;
     const written = new Set<string>();
     let count = 0;
-    const end = await readUntilCurrent(access, bucket, start === 0 ? undefined : start + 1, (entry) => {
+    const range = start === 0 ? { headersOnly: omitsValues } : { fromRevision: start + 1 };
+    const end = await readUntilCurrent(access, bucket, range, (entry) => {
       records.delete(entry.key);
       if (entry.operation === 'put') records.set(entry.key, entry);
       if (start > 0) written.add(entry.key);
       revision = entry.revision;
       count += 1;
     });
+    const own = range.headersOnly ? records.get(clusterKey(access.cluster)) : undefined;
+    // If that version is gone, a later round reads its successor.
+    if (own) records.set(own.key, (await bucket.getRevision(own.key, own.revision)) ?? own);
     // Only the stream leader can distinguish compacted trailing revisions from a lagging replica.
     if (revision < end) revision = Math.min(end, (await nextRevision(access, revision)) - 1);
     if (revision >= end && count === revision - start)
@@ -93,7 +109,7 @@ function sinceLastRestore(records: ReadonlyMap<string, Entry>, cluster: string):
 export async function readUntilCurrent(
   { clock }: StoreAccess,
   bucket: Bucket,
-  fromRevision: number | undefined,
+  range: Pick<WatchOptions, 'fromRevision' | 'headersOnly'>,
   onEntry: (entry: Entry) => void,
 ): Promise<number> {
   const stop = new AbortController();
@@ -106,7 +122,7 @@ export async function readUntilCurrent(
     stop.abort();
   })();
   try {
-    for await (const event of bucket.watch({ fromRevision, signal: stop.signal })) {
+    for await (const event of bucket.watch({ ...range, signal: stop.signal })) {
       if (event.type === 'current') return event.revision;
       hasProgressed = true;
       onEntry(event.entry);

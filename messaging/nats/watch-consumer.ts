@@ -55,6 +55,9 @@ const LEADER_CHECK_MS = 5_000;
 /** A consumer that lags behind the leader for this long is replaced. */
 const MAX_LAG_MS = 3_000;
 
+/** With `gatherMs`, a reader that is this many entries behind does not wait for more. */
+const GATHERED_ENTRIES = 4;
+
 const ORIGIN_NAME = Buffer.from(ORIGIN_HEADER);
 const EMPTY = new Uint8Array(0);
 
@@ -87,6 +90,9 @@ export class WatchConsumer {
   /** When the leader was first found to have newer entries than were received. */
   #behindSince: number | undefined;
   #wake: (() => void) | undefined;
+  /** The entries that the server had left after the last one received. */
+  #pending = 0;
+  #gatherTimer: Timer | undefined;
 
   /**
    * How many consumers of this watch in a row lost their connection before they had caught up. A server closes a
@@ -219,10 +225,18 @@ export class WatchConsumer {
   }
 
   /** Pulls the next batch when the last pull is over and the reader has taken half of it. */
-  #refill(): void {
-    const { link } = this.#input;
-    if (this.#isEnded || link.status !== 'connected') return;
+  #refill(hasGathered = false): void {
+    const { link, options } = this.#input;
+    if (this.#isEnded || link.status !== 'connected' || this.#gatherTimer) return;
     if (this.#puller!.outstanding > 0 || this.#buffered.length >= this.#batch / 2) return;
+    const gatherMs = this.#isCurrent ? options.gatherMs : undefined;
+    if (gatherMs && !hasGathered && this.#pending < GATHERED_ENTRIES) {
+      this.#gatherTimer = link.clock.after(gatherMs, () => {
+        this.#gatherTimer = undefined;
+        this.#refill(true);
+      });
+      return;
+    }
     // Not `max_bytes`: nats-server 2.9 loses the message that does not fit.
     const fitting = Math.floor(BATCH_BYTES / this.#largestBytes);
     const afterDrops =
@@ -230,7 +244,8 @@ export class WatchConsumer {
     this.#batch = Math.min(this.#maxBatch, afterDrops, Math.max(MIN_BATCH, fitting));
     this.#lastMessageAt = link.clock.monotonic();
     this.#puller!.pull({
-      batch: this.#batch,
+      // The server sends each new entry at once while a pull is open.
+      batch: gatherMs ? Math.min(this.#batch, this.#pending + 1) : this.#batch,
       expires: WATCH_LIMITS.pullMs * NANOS_PER_MS,
       idle_heartbeat: WATCH_LIMITS.heartbeatMs * NANOS_PER_MS,
     });
@@ -246,6 +261,7 @@ export class WatchConsumer {
     this.#lastMessageAt = this.#input.link.clock.monotonic();
     this.#largestBytes = Math.max(this.#largestBytes * SIZE_DECAY, data.length, 1);
     const { revision } = position;
+    this.#pending = position.pending;
     if (revision > this.#lastRevision) this.#reachCurrent();
     if (this.#removed.has(position)) this.#input.removals!.hasRevived = true;
     else this.#push(this.#entry(message, data, position));
@@ -367,6 +383,7 @@ export class WatchConsumer {
     this.#isEnded = true;
     this.#puller?.close();
     this.#heartbeatTimer?.cancel();
+    this.#gatherTimer?.cancel();
     this.#wake?.();
   }
 

@@ -44,7 +44,7 @@ async function findRevived(
   await readUntilCurrent(
     access,
     bucket,
-    (await bucket.usage()).firstRevision,
+    { fromRevision: (await bucket.usage()).firstRevision },
     ({ key, revision, operation }) => {
       if (operation === 'put' && revision <= upTo && !known.has(key)) revived.set(key, revision);
       else revived.delete(key);

@@ -120,6 +120,16 @@ describe.each(WORLDS)('bucket watch in %s', (_name, open) => {
     expect((await bucket.get('a'))?.terms).toBe('[3]');
   });
 
+  test('with `gatherMs`, yields each change of a burst and of a quiet period once, in order', async () => {
+    const watch = observe(bucket, { gatherMs: 20 });
+    await watch.arrivals.count(1);
+    await fill(30, (index) => `k${index}`);
+    await watch.arrivals.count(31);
+    await bucket.delete('k0', 1);
+    const puts = Array.from({ length: 30 }, (_, index) => `put k${index}@${index + 1}`);
+    expect(await watch.arrivals.count(32)).toEqual(['current@0', ...puts, 'delete k0@31']);
+  });
+
   test('resumes at a revision, deletions included', async () => {
     await fill(3, (index) => `k${index}`);
     await bucket.delete('k0', 1);
