@@ -5,10 +5,16 @@ import { hasCode } from '../../schemas/errors.ts';
 import { isReplicated, readMembership } from '../members/list.ts';
 import { connectAdmin } from '../members/list-store.ts';
 import { type NatsServer, serverPaths } from '../nats-server/index.ts';
-import { type Checkpoint, readCheckpoint, usableCheckpoint, writeCheckpoint } from './checkpoint.ts';
+import {
+  type Checkpoint,
+  checkpointOf,
+  readCheckpoint,
+  usableCheckpoint,
+  writeCheckpoint,
+} from './checkpoint.ts';
 import { type PrivateStore, withConnection } from './maintenance.ts';
 import { clusterKey, existingBucket, type StoreAccess, streamName } from './object-stream.ts';
-import { takeCheckpoint } from './snapshot.ts';
+import { readRecords } from './snapshot.ts';
 
 const MIN_INTERVAL_MS = 1_000;
 /** A large checkpoint is written less often, which bounds the write rate. */
@@ -102,11 +108,11 @@ export class CheckpointRecorder {
   }
 
   async #list(access: StoreAccess): Promise<Index> {
-    const found = await takeCheckpoint(access);
+    const found = await readRecords(access, true);
     // If the stream was recreated while the server ran, keep the old checkpoint so that the loss is detected.
     if (!found || found.revision < (this.#index?.revision ?? this.#syncedRevision))
       throw new Error('the revision of the store went back');
-    return indexOf(found);
+    return indexOf(checkpointOf(found));
   }
 
   async #watch(bucket: Bucket, index: Index): Promise<void> {

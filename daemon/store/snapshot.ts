@@ -16,7 +16,6 @@ import { belongsToCluster, isStandaloneRunning } from '../../actors/user-kinds/a
 import type { Bucket, Entry, WatchOptions } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { type Checkpoint, checkpointOf } from './checkpoint.ts';
 import {
   clusterKey,
   existingBucket,
@@ -53,14 +52,8 @@ export function takeSnapshot(access: StoreAccess): Promise<Snapshot | undefined>
   return readRecords(access, false);
 }
 
-/** The checkpoint of {@link takeSnapshot}'s result, for which the values need not be read. */
-export async function takeCheckpoint(access: StoreAccess): Promise<Checkpoint | undefined> {
-  const snapshot = await readRecords(access, true);
-  return snapshot && checkpointOf(snapshot);
-}
-
-/** With `omitsValues`, only the cluster record is sure to have its value. */
-async function readRecords(access: StoreAccess, omitsValues: boolean): Promise<Snapshot | undefined> {
+/** Like {@link takeSnapshot}. With `omitsValues`, only the cluster record is sure to have its value. */
+export async function readRecords(access: StoreAccess, omitsValues: boolean): Promise<Snapshot | undefined> {
   const bucket = await existingBucket(access);
   if (!bucket) return undefined;
   const records = new Map<string, Entry>();

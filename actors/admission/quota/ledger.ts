@@ -97,5 +97,6 @@ export function quotaExceededMessage(
   const names = exceededNames(quota, requested, total).sort();
   if (names.length === 0) return undefined;
   const list = (amounts: Amounts) => names.map((name) => `${name}=${amounts[name]}`).join(',');
-  return `exceeded quota: ${quota.metadata.name}, requested: ${list(requested)}, used: ${list(used)}, limited: ${list(quota.spec!.hard!)}`;
+  const figures = `requested: ${list(requested)}, used: ${list(used)}, limited: ${list(quota.spec!.hard!)}`;
+  return `exceeded quota: ${quota.metadata.name}, ${figures}`;
 }
