@@ -1,21 +1,32 @@
 // Signs and verifies ServiceAccount tokens: JWTs with Kubernetes' claims. A token is valid only while its account and
 // the object that it is bound to exist with the same UIDs.
 
-import type { JWTPayload } from 'jose';
+import type { CryptoKey, JWTPayload } from 'jose';
 import type { IssuerKeys } from '../../../messaging/access.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { readPlainRecord } from '../../runtime/index.ts';
+import { RecentCache, readPlainRecord } from '../../runtime/index.ts';
 import { withJose } from './jose.ts';
-import { ALGORITHM, ensureSigningKey, keyIdOf, readSigningKey, type TokenHost } from './signing-key.ts';
+import {
+  ALGORITHM,
+  ensureSigningKey,
+  keyIdOf,
+  readSigningKey,
+  type SigningKey,
+  type TokenHost,
+} from './signing-key.ts';
 
 /** The issuer of all tokens, and the audience of those that the API accepts. */
 export const ISSUER = 'https://kubernetes.default.svc.cluster.local';
 /** Tolerance for clock differences between hosts, and the validity past an object's deletion timestamp. */
 const LEEWAY_SECONDS = 60;
 const EXTRA = 'authentication.kubernetes.io';
+/** Room for at least 5,000 tokens of pods. */
+const VERIFIED_BYTES = 32 * 2 ** 20;
+/** A token's text, claims and user take about this many bytes for each of its characters. */
+const BYTES_PER_CHARACTER = 3;
 
 export interface NameAndUid {
   readonly name: string;
@@ -32,6 +43,14 @@ export interface TokenBinding {
 }
 
 type Claims = JWTPayload & { readonly 'kubernetes.io': TokenBinding };
+
+interface VerifiedToken {
+  readonly claims: Claims;
+  readonly user: UserInfo;
+}
+
+/** The tokens whose signature has been verified. A rotation or retirement replaces the key, and so drops them. */
+const verifiedWith = new WeakMap<SigningKey, RecentCache<VerifiedToken>>();
 
 export function nameAndUid({ metadata: { name, uid } }: KubeObject): NameAndUid {
   return { name, uid };
@@ -78,9 +97,11 @@ export async function verifyServiceAccountToken(
   audiences: readonly string[] | undefined,
   host: TokenHost,
 ): Promise<{ user: UserInfo; audiences: string[] }> {
-  const claims = await verifiedClaims(token, host);
+  const { claims, user } = await verifiedToken(token, host);
   const wanted = audiences?.length ? audiences : [ISSUER];
-  const shared = wanted.filter((audience) => [claims.aud].flat().includes(audience));
+  const shared = wanted.filter((audience) =>
+    Array.isArray(claims.aud) ? claims.aud.includes(audience) : claims.aud === audience,
+  );
   if (shared.length === 0) {
     const [has, needs] = [claims.aud, wanted].map((list) => JSON.stringify(list));
     throw invalid(`token audiences ${has} is invalid for the target audiences ${needs}`);
@@ -90,7 +111,7 @@ export async function verifyServiceAccountToken(
   if (pod) await checkExists(host, 'pods', namespace, pod);
   else if (secret) await checkExists(host, 'secrets', namespace, secret);
   else if (node) await checkExists(host, 'nodes', '', node);
-  return { user: userOf(claims), audiences: shared };
+  return { user, audiences: shared };
 }
 
 /** Reads the store when the view, which can lag, has no such object or one with another UID. */
@@ -105,11 +126,27 @@ export async function currentObject(
     : (await readPlainRecord(bucket, id))?.record.object;
 }
 
-async function verifiedClaims(token: string, host: TokenHost): Promise<Claims> {
+async function verifiedToken(token: string, host: TokenHost): Promise<VerifiedToken> {
   const id = keyIdOf(token);
   const key = await readSigningKey(host, id);
   const publicKey = key?.publicKeys.get(id ?? key.id);
-  if (!publicKey) throw invalid('invalid bearer token');
+  if (!key || !publicKey) throw invalid('invalid bearer token');
+  if (!verifiedWith.has(key)) verifiedWith.set(key, new RecentCache(VERIFIED_BYTES));
+  const cache = verifiedWith.get(key)!;
+  const known = cache.get(token);
+  if (known && isValidAt(known.claims, host.world.clock.now())) return known;
+  const claims = await verifiedClaims(token, publicKey, host);
+  const verified = { claims, user: userOf(claims) };
+  cache.set(token, verified, BYTES_PER_CHARACTER * token.length);
+  return verified;
+}
+
+function isValidAt({ nbf = -Infinity, exp = Infinity }: Claims, nowMs: number): boolean {
+  const seconds = Math.floor(nowMs / 1_000);
+  return nbf <= seconds + LEEWAY_SECONDS && exp > seconds - LEEWAY_SECONDS;
+}
+
+function verifiedClaims(token: string, publicKey: CryptoKey | Uint8Array, host: TokenHost): Promise<Claims> {
   return withJose(async ({ jwtVerify, errors }) => {
     try {
       const { payload } = await jwtVerify<Claims>(token, publicKey, {

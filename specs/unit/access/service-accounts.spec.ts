@@ -174,6 +174,27 @@ describe('TokenRequest', () => {
     await expect(verify(token, ['vault'])).rejects.toThrow('has been invalidated');
   });
 
+  test('a signature is verified once, and its token still expires', async () => {
+    const token = await tokenFor('default', { expirationSeconds: 600 });
+    const verifications = jest.spyOn(crypto.subtle, 'verify');
+    for (let count = 0; count < 10; count += 1) await verify(token);
+    expect(verifications).toHaveBeenCalledTimes(1);
+    verifications.mockRestore();
+    await expect(verify(`${token.slice(0, -8)}AAAAAAAA`)).rejects.toThrow('invalid bearer token');
+    const at = (seconds: number) => {
+      const { view, bucket, world } = kernel();
+      const clock = { now: () => 1_000 * (decodeJwt(token).iat! + seconds) };
+      return verifyServiceAccountToken(token, undefined, {
+        view,
+        bucket,
+        world: { ...world, clock } as never,
+      });
+    };
+    await at(659);
+    await expect(at(660)).rejects.toThrow('has expired');
+    await expect(at(-61)).rejects.toThrow('invalid bearer token');
+  });
+
   test("rejects tokens not signed with the cluster's key, and never serves that key", async () => {
     const claims = decodeJwt(await tokenFor('default'));
     const { privateKey } = await generateKeyPair('ES256');
