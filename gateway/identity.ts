@@ -5,12 +5,12 @@ import { AUTHENTICATED, type UserInfo } from '../schemas/access/user.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { PROXY_PATH } from './proxy/subresource.ts';
 import type { IncomingMessage, TLSSocket } from './server.ts';
+import { peerOf } from './server-clients.ts';
 import { isWebSocket, subprotocolsOf } from './streams/transport.ts';
 
 /** A page cannot set the headers of a WebSocket, so it sends its token as a subprotocol. */
 const TOKEN_PROTOCOL = 'base64url.bearer.authorization.k8s.io.';
 
-/** Parsing a certificate is expensive, so it is done once per connection. */
 const users = new WeakMap<TLSSocket, UserInfo | undefined>();
 
 /**
@@ -83,7 +83,7 @@ function mayUseCertificate({ headers, url = '' }: IncomingMessage): boolean {
 }
 
 function certifiedUser(socket: TLSSocket): UserInfo | undefined {
-  const { CN: username, O: groups = [] } = (socket.getPeerCertificate()?.subject ?? {}) as {
+  const { CN: username, O: groups = [] } = (peerOf(socket).subject ?? {}) as {
     CN?: string | string[];
     O?: string | string[];
   };

@@ -1,5 +1,6 @@
 // Applies the revocation and expiry checks of client certificates to the server's connections. A refused or expired
 // certificate counts as no certificate, so that the client gets a 401 response.
+import type { PeerCertificate } from 'node:tls';
 import type { IncomingMessage, ServerResponse, TLSSocket, Tls } from './server.ts';
 
 /** A certificate that was valid when its client connected. */
@@ -7,6 +8,20 @@ interface AdmittedCertificate {
   readonly der: Buffer;
   readonly expiresAt: number;
   warning?: string;
+}
+
+/** What the gateway reads of a client's certificate. A resumed session may be authorized without one. */
+type Peer = Partial<Pick<PeerCertificate, 'raw' | 'subject' | 'valid_to'>>;
+
+const peers = new WeakMap<TLSSocket, Peer>();
+
+/** Reading a certificate is expensive, so it is done once per connection. */
+export function peerOf(socket: TLSSocket): Peer {
+  if (!peers.has(socket)) {
+    const { raw, subject, valid_to }: Peer = socket.getPeerCertificate() ?? {};
+    peers.set(socket, { raw, subject, valid_to });
+  }
+  return peers.get(socket)!;
 }
 
 export class ClientCertificates {
@@ -18,9 +33,8 @@ export class ClientCertificates {
   }
 
   admit(socket: TLSSocket): void {
-    const peer = socket.authorized ? socket.getPeerCertificate() : undefined;
-    // A resumed session may be authorized without a certificate.
-    const certificate = peer?.raw && { der: peer.raw, expiresAt: Date.parse(peer.valid_to) };
+    const peer = socket.authorized ? peerOf(socket) : undefined;
+    const certificate = peer?.raw && { der: peer.raw, expiresAt: Date.parse(peer.valid_to!) };
     if (certificate && !this.isRefused(certificate)) this.admitted.set(socket, certificate);
     else socket.authorized = false;
   }

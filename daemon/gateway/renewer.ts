@@ -7,7 +7,7 @@ import {
   issueTimeAfter,
   revokedCertificatesKey,
 } from '../../actors/cluster/joining/revocation.ts';
-import { readPlainRecord } from '../../actors/runtime/index.ts';
+import { RecentCache, readPlainRecord } from '../../actors/runtime/index.ts';
 import type { Gateway, Tls } from '../../gateway/index.ts';
 import type { Clock, World } from '../../messaging/ports.ts';
 import { serialQueue } from '../../messaging/serial-queue.ts';
@@ -25,6 +25,7 @@ import { kubeconfigText } from './kubeconfig.ts';
 
 /** A gateway renews as soon as it has started, and then keeps the certificates that it started with. */
 const REUSE_MS = 10_000;
+const EXAMINED_BYTES = 2 * 2 ** 20;
 
 export interface RenewerOptions {
   readonly paths: StateDirectory;
@@ -102,16 +103,25 @@ export function clientCheck(
   clock: Pick<Clock, 'now'>,
 ): NonNullable<Tls['checkClient']> {
   const authorities = parseCertificates(trusted);
-  return (der) => {
+  const examine = (der: Buffer) => {
     const certificate = new X509Certificate(der);
     const { CN: user, O: groups } = certificate.toLegacyObject().subject;
     // The signer refuses this group, and only the administrator's certificate is issued without a request.
     const isRequested = ![groups].flat().includes(ADMINISTRATORS);
     const validity = validityOf(certificate, isRequested ? REQUESTED_BACKDATE_MS : CLOCK_SKEW_MS);
+    const isTrusted = authorities.some((authority) => certificate.checkIssued(authority));
+    return { user, validity, isTrusted };
+  };
+  // Parsing a certificate costs a large part of a new connection.
+  const examined = new RecentCache<ReturnType<typeof examine>>(EXAMINED_BYTES);
+  return (der) => {
+    const key = der.toString('latin1');
+    if (!examined.has(key)) examined.set(key, examine(der), 2 * key.length);
+    const { user, validity, isTrusted } = examined.get(key)!;
     const isRefused =
+      !isTrusted ||
       validity.expiresAt <= clock.now() ||
-      revoked.some(({ username, upTo }) => username === user && validity.issuedAt <= upTo) ||
-      !authorities.some((authority) => certificate.checkIssued(authority));
+      revoked.some(({ username, upTo }) => username === user && validity.issuedAt <= upTo);
     if (isRefused || !expiresSoon(validity, clock.now())) return { isRefused };
     return {
       warning: `your client certificate expires at ${timestamp(validity.expiresAt)}: get a new kubeconfig`,
