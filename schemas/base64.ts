@@ -19,8 +19,11 @@ export const base64 = new ScalarShape<string>({
       findings.wrongType(path, value, 'must be a string in base64');
       return '';
     }
+    // Node converts much faster than a pattern matches, and nearly every value is canonical.
+    const canonical = Buffer.from(value, 'base64').toString('base64');
+    if (canonical === value) return value;
     const offset = invalidOffsetOf(value);
-    if (offset === undefined) return Buffer.from(value, 'base64').toString('base64');
+    if (offset === undefined) return canonical;
     findings.wrongType(path, value, `illegal base64 data at input byte ${offset}`);
     return '';
   },
