@@ -1,5 +1,6 @@
 // The kinds that a client knows: the built-in ones, and those that it discovers from the cluster.
 
+import { decode, encode } from '../messaging/envelope.ts';
 import { DISCOVERY, discoveredKind, type KindSummary } from '../schemas/discovery.ts';
 import { hasCode } from '../schemas/errors.ts';
 import type { Kind } from '../schemas/kind.ts';
@@ -12,7 +13,7 @@ const CACHE_MS = 5_000;
 
 export class Discovery {
   readonly #requester: Requester;
-  #cache = { text: '[]', table: BUILT_IN, at: 0 };
+  #cache = { json: Buffer.from('{"items":[]}'), table: BUILT_IN, at: 0 };
 
   /** @internal */
   constructor(requester: Requester) {
@@ -21,11 +22,12 @@ export class Discovery {
 
   /** Fetches the kinds from the cluster. Returns the same table instance as long as the kinds do not change. */
   async refresh(): Promise<KindTable> {
-    const items = await this.#fetch('');
-    const text = JSON.stringify(items);
-    const table = text === this.#cache.text ? this.#cache.table : new ServedKinds(items.map(discoveredKind));
-    this.#cache = { text, table, at: this.#requester.clock.monotonic() };
-    return table;
+    const json = await this.#fetch('');
+    const known = this.#cache.json.equals(json)
+      ? this.#cache
+      : { json: Buffer.from(json), table: new ServedKinds(kindsIn(json)) };
+    this.#cache = { json: known.json, table: known.table, at: this.#requester.clock.monotonic() };
+    return known.table;
   }
 
   /** Returns a table that satisfies `has`, refreshing it if necessary. Built-in kinds need no request. */
@@ -49,12 +51,17 @@ export class Discovery {
 
   /** A discovered kind with its `jsonSchema`; empty when it is no longer served. */
   async withSchema({ plural }: Kind): Promise<Kind[]> {
-    return (await this.#fetch(plural)).map(discoveredKind);
+    return kindsIn(await this.#fetch(plural));
   }
 
-  async #fetch(name: string): Promise<KindSummary[]> {
+  /** Returns JSON, which need not be decoded if it has not changed. */
+  async #fetch(name: string): Promise<Uint8Array> {
     const id = { plural: DISCOVERY, namespace: '', name };
-    const { value } = await callApi(this.#requester, { verb: 'get', id });
-    return (value as { items: KindSummary[] }).items;
+    const { value, batch } = await callApi(this.#requester, { verb: 'get', id, acceptsBatch: true });
+    return batch ?? encode(value);
   }
+}
+
+function kindsIn(json: Uint8Array): Kind[] {
+  return (decode(json) as { items: KindSummary[] }).items.map(discoveredKind);
 }

@@ -1,17 +1,18 @@
-// Writes HTTP responses: JSON (gzipped if it is large and the client accepts that), plain text and streams. Errors are
+// Writes HTTP responses: JSON (gzipped if the client accepts that and it pays), plain text and streams. Errors are
 // written as a Kubernetes Status. A slow client cannot exhaust memory: it is disconnected after `limits.unreadMs`
 // without reading, or when more than `limits.unreadBytes` are buffered.
 
 import type { Writable } from 'node:stream';
-import { createGzip } from 'node:zlib';
 import { statusOf } from '../messaging/envelope.ts';
 import { isRefusal } from '../messaging/outcome.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { auditResponse } from './audit.ts';
+import { gzipped } from './compression.ts';
 import type { RequestLimiter } from './flow-control.ts';
 import type { GatewayLimits } from './limits.ts';
 import type { ServerResponse } from './server.ts';
+import { respondAtOnce } from './server-http2.ts';
 import { isWebSocket } from './streams/transport.ts';
 import type { Upgrade } from './streams/upgrade.ts';
 import { type BodyWriter, openWebSocketLines } from './streams/websocket-lines.ts';
@@ -113,18 +114,21 @@ async function writeJson(result: JsonResponse, context: WriteContext): Promise<v
   const { status = 200, value, type, warnings, headers } = result;
   const { response, acceptEncoding, limits, limiter } = context;
   const json = result.json ?? [Buffer.from(JSON.stringify(value))];
-  const isCompressed = sizeOf(json) >= limits.compressBytes && /\bgzip\b/.test(String(acceptEncoding));
-  const body = isCompressed ? await compressed(json) : json;
+  const mayCompress = sizeOf(json) >= limits.compressBytes && /\bgzip\b/.test(String(acceptEncoding));
+  const compressing = mayCompress ? gzipped(json) : undefined;
+  const body = compressing ? await compressing : json;
   const bytes = sizeOf(body);
   const fields: Record<string, string | number | string[]> = {
     'Content-Type': type ?? 'application/json',
     'Cache-Control': 'no-cache, private',
     'Content-Length': bytes,
   };
-  if (isCompressed) fields['Content-Encoding'] = 'gzip';
+  if (compressing) fields['Content-Encoding'] = 'gzip';
   if (warnings && warnings.length > 0) fields.Warning = warnings.map(warningOf);
-  response.writeHead(status, Object.assign(fields, headers));
-  if (bytes <= SMALL_BYTES) return void response.end(body.length === 1 ? body[0] : Buffer.concat(body));
+  Object.assign(fields, headers);
+  if (bytes <= SMALL_BYTES)
+    return respondAtOnce(response, status, fields, body.length === 1 ? body[0]! : Buffer.concat(body));
+  response.writeHead(status, fields);
   limiter?.setUnread(bytes);
   const { send } = responseStream(context, response);
   for (const part of body) await send(part);
@@ -133,20 +137,6 @@ async function writeJson(result: JsonResponse, context: WriteContext): Promise<v
 
 function sizeOf(parts: readonly Uint8Array[]): number {
   return parts.reduce((sum, { length }) => sum + length, 0);
-}
-
-/** Compresses on the thread pool. */
-function compressed(parts: readonly Uint8Array[]): Promise<Uint8Array[]> {
-  const gzip = createGzip({ level: 1, chunkSize: CONTENDED_CHUNK_BYTES });
-  for (const part of parts) gzip.write(part);
-  const chunks: Uint8Array[] = [];
-  return new Promise((resolve, reject) => {
-    gzip.on('data', (chunk: Buffer) => chunks.push(chunk));
-    gzip
-      .on('error', reject)
-      .on('end', () => resolve(chunks))
-      .end();
-  });
 }
 
 /** Converts any error to a Status response. The details of an unexpected error go only to the log. */

@@ -1,15 +1,12 @@
 // The gateway's routing table. Handlers receive the path parameters, and an unknown path is a 404.
 
 import createRouter from 'find-my-way';
-import type { Discovery } from '../client/discovery.ts';
 import { REVIEWS } from '../schemas/access/reviews.ts';
-import { SERVED_KINDS } from '../schemas/built-in-kinds.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { isSharedName, type Kind } from '../schemas/kinds.ts';
 import { componentStatuses } from './component-statuses.ts';
-import { groupDocument, groupsResponse, resourcesDocument, versionDocument } from './discovery/documents.ts';
+import { versionDocument } from './discovery/documents.ts';
 import { CONFIGURATION_PATH, KEYS_PATH, openidConfiguration, openidKeys } from './discovery/openid.ts';
-import { resourcesFor } from './discovery/resources.ts';
+import { discoveryRoutes, openapiRoutes } from './discovery/routes.ts';
 import { healthMetrics, healthResponse, LIVE, readinessProbe } from './health.ts';
 import { handleNodeProxy } from './kubelet/routes.ts';
 import { handleObjectRequest } from './objects/dispatch.ts';
@@ -18,8 +15,6 @@ import { handleBinding } from './objects/pod-subresources.ts';
 import { handleReview } from './objects/reviews.ts';
 import { methodNotAllowed, type PathParams, resourceNotFound } from './objects/target.ts';
 import type { WatchWorld } from './objects/watch.ts';
-import { openapiDocument, openapiIndex } from './openapi/documents.ts';
-import { openapiV2 } from './openapi/v2.ts';
 import type { Aggregation } from './proxy/aggregation.ts';
 import { withProxies } from './proxy/routes.ts';
 import { checkTimeout, isWatch } from './query.ts';
@@ -28,7 +23,10 @@ import type { GatewayResponse } from './responses.ts';
 import { serveLogs, serveUpgrade } from './streams/index.ts';
 import type { GatewayTelemetry } from './telemetry.ts';
 
-type Route = (request: GatewayRequest, params: PathParams) => Promise<GatewayResponse> | GatewayResponse;
+export type Route = (
+  request: GatewayRequest,
+  params: PathParams,
+) => Promise<GatewayResponse> | GatewayResponse;
 
 /** Errors: `NOT_FOUND`. */
 export type Routes = (request: GatewayRequest) => Promise<GatewayResponse>;
@@ -72,7 +70,12 @@ export function createRoutes(
   on(['GET'], '/api/v1/nodes/:name/proxy/*', (request, { name, '*': path }) =>
     handleNodeProxy(world.client, request, name!, path!),
   );
-  addDiscoveryRoutes((path, route) => on(['GET'], path, route), world.client.kinds, aggregation);
+  const { kinds } = world.client;
+  for (const [path, route] of Object.entries({
+    ...discoveryRoutes(kinds, aggregation),
+    ...openapiRoutes(kinds),
+  }))
+    on(['GET'], path, route);
   const objects: Route = (request, params) => handleObjectRequest(world, request, params);
   for (const base of ['/api/:version', '/apis/:group/:version']) {
     for (const path of pathsBelow(base)) on(METHODS, path, objects);
@@ -108,56 +111,6 @@ function podStreamRoute(world: WatchWorld, verb: string): Route {
     if (verb !== 'log') throw new TroupeError('BAD_REQUEST', 'Upgrade request required');
     return { writeRaw: (response) => serveLogs({ ...stream, client: world.client }, response) };
   };
-}
-
-function addDiscoveryRoutes(
-  get: (path: string, route: Route) => void,
-  kinds: Discovery,
-  aggregation: Aggregation,
-): void {
-  // kubectl resolves a name in the first group that has it.
-  const rank = ({ plural }: Kind) => Number(isSharedName(plural));
-  const served = async () =>
-    aggregation.withResources(
-      resourcesFor((await kinds.refresh()).all.toSorted((a, b) => rank(a) - rank(b))),
-    );
-  const core = resourcesFor(SERVED_KINDS);
-  get('/api', ({ headers }) => groupsResponse(core, true, headers.accept));
-  get('/apis', async ({ headers }) => groupsResponse(await served(), false, headers.accept));
-  get('/apis/:group', async (_request, { group }) => jsonOrNotFound(groupDocument(await served(), group!)));
-  get('/api/:version', (_request, { version }) => jsonOrNotFound(resourcesDocument(core, version!)));
-  get('/apis/:group/:version', async (_request, { group, version }) =>
-    jsonOrNotFound(resourcesDocument(await served(), `${group}/${version}`)),
-  );
-  get('/openapi/v3', async () => ({ value: openapiIndex(SERVED_KINDS, await discoverCustomKinds(kinds)) }));
-  get('/openapi/v3/api/:version', ({ query }, { version }) => openapiResponse(kinds, version!, query));
-  get('/openapi/v3/apis/:group/:version', ({ query }, { group, version }) =>
-    openapiResponse(kinds, `${group}/${version}`, query),
-  );
-  get('/openapi/v2', ({ headers }) => openapiV2(kinds, headers.accept));
-}
-
-function jsonOrNotFound(value: object | undefined): GatewayResponse {
-  if (value) return { value };
-  throw resourceNotFound();
-}
-
-async function discoverCustomKinds(kinds: Discovery): Promise<Kind[]> {
-  return (await kinds.refresh()).all.filter((kind) => !SERVED_KINDS.includes(kind));
-}
-
-/** A document's URL changes with its content, so clients can cache it. */
-async function openapiResponse(
-  kinds: Discovery,
-  groupVersion: string,
-  query: URLSearchParams,
-): Promise<GatewayResponse> {
-  const custom = (await discoverCustomKinds(kinds)).filter(({ apiVersion }) => apiVersion === groupVersion);
-  const described = await Promise.all(custom.map((kind) => kinds.withSchema(kind)));
-  const value = openapiDocument(groupVersion, SERVED_KINDS, described.flat());
-  if (!value) throw resourceNotFound();
-  const headers = query.has('hash') ? { 'Cache-Control': 'public, max-age=31536000, immutable' } : undefined;
-  return { value, headers };
 }
 
 /** The paths of collections, objects and subresources, with and without a namespace. */

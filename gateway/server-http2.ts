@@ -3,7 +3,7 @@
 //
 // The first request of a connection is bounded by the limit on connections. A stream beyond the limits on further ones
 // is refused, and its connection takes no more, so the client repeats the request on a new connection.
-import { METHODS } from 'node:http';
+import { METHODS, type OutgoingHttpHeaders } from 'node:http';
 import {
   constants,
   createServer,
@@ -64,6 +64,26 @@ for (const name of ['destroyed', 'writableNeedDrain'] as const) {
 /** The stream of a request, or undefined for HTTP/1.1. */
 export function http2StreamOf(request: IncomingMessage | Http2ServerRequest): ServerHttp2Stream | undefined {
   return request instanceof Http2ServerRequest ? request.stream : undefined;
+}
+
+/** Sends a whole response. With HTTP/2, Node's `end` would wait for trailers, which takes a second write. */
+export function respondAtOnce(
+  response: ServerResponse,
+  status: number,
+  fields: OutgoingHttpHeaders,
+  body: Uint8Array,
+): void {
+  const stream = http2StreamOf(response.req);
+  if (!stream || stream.closed || stream.destroyed || response.req.method === 'HEAD') {
+    response.writeHead(status, fields).end(body);
+    return;
+  }
+  const headers = response.getHeaders();
+  for (const name in fields) headers[name.toLowerCase()] = fields[name];
+  headers[':status'] = status;
+  response.statusCode = status;
+  stream.respond(headers);
+  stream.end(body);
 }
 
 export class Http2Connections {

@@ -65,8 +65,8 @@ export const HEADER = {
   /**
    * Between a gateway and a host. On a request: the gateway accepts batches, which it forwards without decoding. A list
    * can name their form (batch-form.ts). On a watch batch (one event per line): the last resource version. On a list
-   * batch: the list's metadata, and the `form` if it was named. On the reply to a write (one object): its resource
-   * version.
+   * batch: the list's metadata, and the `form` if it was named. On the reply to a get or a write (one object): its
+   * resource version. On the list of kinds: `0`.
    */
   batch: 'Troupe-Batch',
   /** `return=minimal` on `send` or `ask`: the reply has no object, so the event can share a commit with later ones. */

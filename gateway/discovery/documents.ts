@@ -60,7 +60,7 @@ export function resourcesDocument(served: Resources, groupVersion: string): obje
 }
 
 /** The client's preferred version of aggregated discovery, if it accepts one. */
-function aggregatedVersion(accept = ''): string | undefined {
+export function aggregatedVersion(accept = ''): string | undefined {
   const mediaType = accept.split(',').find((type) => type.includes('as=APIGroupDiscoveryList'));
   return mediaType && /;\s*v=(v2|v2beta1)\b/.exec(mediaType)?.[1];
 }

@@ -4,13 +4,13 @@
 import { encodeContinueToken, parseContinueToken } from '../../actors/resources/index.ts';
 import type { Client } from '../../client/index.ts';
 import type { BatchPage } from '../../client/listing.ts';
-import { encode, statusOf } from '../../messaging/envelope.ts';
+import { decode, encode, statusOf } from '../../messaging/envelope.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { listOptionsOf, resourceVersionOf } from '../query.ts';
 import type { GatewayRequest } from '../request.ts';
 import type { JsonResponse } from '../responses.ts';
-import { type Representation, representationFor } from './representation.ts';
+import { type Representation, representationFor, requestedForm } from './representation.ts';
 import type { Target } from './target.ts';
 
 const COMMA = Buffer.from(',');
@@ -24,10 +24,13 @@ export async function getObject(
   // Over HTTP, `resourceVersion` means "not older than", but the NATS get verb reads it as "exactly". A list request
   // therefore waits for that revision first.
   if (resourceVersion) await raw.list({ ...id, name: '' }, { resourceVersion, limit: 1 });
-  const { value, warnings } = await raw.ask('get', id, {
+  const { value, batch, warnings } = await raw.ask('get', id, {
     options: resourceVersion === 0 ? { resourceVersion } : undefined,
+    acceptsBatch: true,
   });
-  return { value: representationFor(request, kind).object(value as KubeObject), warnings };
+  if (batch && !requestedForm(request)) return { value: undefined, json: [batch], warnings };
+  const object = (batch ? decode(batch) : value) as KubeObject;
+  return { value: representationFor(request, kind).object(object), warnings };
 }
 
 /** An expired page is answered with a token that continues after the same object in the current state. */

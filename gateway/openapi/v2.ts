@@ -1,11 +1,10 @@
 // OpenAPI v2, converted from the v3 documents. Terraform reads it as JSON, and client-go as Protocol Buffers.
 
-import type { Discovery } from '../../client/discovery.ts';
 import { SERVED_KINDS } from '../../schemas/built-in-kinds.ts';
 import { fieldSchema, type JsonSchema, PRESERVE } from '../../schemas/custom/json-schema.ts';
-import type { Kind, KindTable } from '../../schemas/kinds.ts';
+import type { Kind } from '../../schemas/kinds.ts';
 import { VERSION } from '../../schemas/version.ts';
-import type { GatewayResponse } from '../responses.ts';
+import type { JsonResponse } from '../responses.ts';
 import { openapiDocument } from './documents.ts';
 import { customSchemaName } from './names.ts';
 import { encodeSwagger } from './v2-protobuf.ts';
@@ -21,23 +20,17 @@ interface Parts {
 }
 
 let builtIn: Parts | undefined;
-/** Discovery returns the same table until a definition changes. */
-const texts = new WeakMap<KindTable, string>();
-const encodings = new WeakMap<KindTable, Uint8Array>();
 
-export async function openapiV2(kinds: Discovery, accept = ''): Promise<GatewayResponse> {
-  const table = await kinds.refresh();
-  if (!texts.has(table)) {
-    const custom: Kind[] = [];
-    for (const kind of table.all)
-      if (!SERVED_KINDS.includes(kind)) custom.push(...(await kinds.withSchema(kind)));
-    texts.set(table, swaggerOf(custom));
-  }
-  const text = texts.get(table)!;
-  if (![REQUESTED_TYPE, RETURNED_TYPE].some((type) => accept.includes(type)))
-    return { text, type: JSON_TYPE };
-  if (!encodings.has(table)) encodings.set(table, encodeSwagger(JSON.parse(text)));
-  return { text: encodings.get(table)!, type: RETURNED_TYPE };
+/** The media type of the response to this `Accept` header. */
+export function v2TypeFor(accept = ''): string {
+  return accept.includes(REQUESTED_TYPE) || accept.includes(RETURNED_TYPE) ? RETURNED_TYPE : JSON_TYPE;
+}
+
+/** `custom` must have their schemas. */
+export function openapiV2(custom: readonly Kind[], type: string): JsonResponse {
+  const text = swaggerOf(custom);
+  const body = type === JSON_TYPE ? Buffer.from(text) : encodeSwagger(JSON.parse(text));
+  return { value: undefined, json: [body], type };
 }
 
 function swaggerOf(custom: readonly Kind[]): string {

@@ -20,6 +20,8 @@ export class Aggregation {
   /** Proves to extension API servers that the X-Remote headers come from a gateway. */
   certificate: ClientCertificate;
   private readonly world: ProxyWorld;
+  /** The last result of `withResources`, with its inputs. */
+  private merged: { readonly local: Resources; readonly text: string; readonly all: Resources } | undefined;
 
   constructor(world: ProxyWorld, certificate: ClientCertificate) {
     this.world = world;
@@ -44,7 +46,7 @@ export class Aggregation {
 
   /**
    * Adds the resources of extension servers to `local`. Skips a server that does not respond, so that discovery still
-   * works.
+   * works. Returns the same map while the resources are the same.
    */
   async withResources(local: Resources): Promise<Resources> {
     const available = (await this.delegated()).filter((service) => conditionOf(service)?.status === 'True');
@@ -60,7 +62,12 @@ export class Aggregation {
     );
     const results = await Promise.allSettled(available.map((service) => this.discover(service)));
     const found = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
-    return new Map([...local, ...found.filter(([groupVersion]) => !local.has(groupVersion))]);
+    const text = JSON.stringify(found);
+    if (this.merged?.local !== local || this.merged.text !== text) {
+      const all = new Map([...local, ...found.filter(([groupVersion]) => !local.has(groupVersion))]);
+      this.merged = { local, text, all };
+    }
+    return this.merged.all;
   }
 
   private async delegated(): Promise<APIService[]> {

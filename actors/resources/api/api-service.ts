@@ -41,7 +41,7 @@ import { batchedRequests, handleNodeEvent } from './node-events.ts';
 import { PageRoutes } from './page-routes.ts';
 import { isPastRead, PastReads } from './past-reads.ts';
 import { readStartOf, withinStart } from './read-start.ts';
-import { type ApiReply, ReadHandler, withDeprecationWarning, withWarning } from './reads.ts';
+import { type ApiReply, isEncodedGet, ReadHandler, withDeprecationWarning, withWarning } from './reads.ts';
 import { finalizeRefusal } from './refusals.ts';
 import { type GatedRequest, RequestGate } from './request-gate.ts';
 import type { RequestObserver } from './request-observer.ts';
@@ -210,9 +210,8 @@ export class ApiService {
     const isObserved = observe !== undefined;
     // The view may not show a new CustomResourceDefinition yet.
     if (!servedKind(host.registry, given.plural)) await host.view.freshness.confirm();
-    if (given.plural === DISCOVERY && given.verb === 'get' && given.node === undefined) {
-      return { value: discover(host.registry, given.name) };
-    }
+    if (given.plural === DISCOVERY && given.verb === 'get' && given.node === undefined)
+      return this.discovery(given.name, message);
     const kind = addressedKind(host.registry, given);
     const address = { ...given, plural: kind.plural };
     const options = apiOptionsOf(address.verb, message);
@@ -234,13 +233,8 @@ export class ApiService {
     const start = starting && (await starting);
     if (isPast || address.verb === 'history' || address.verb === 'readlog') await gated.startPage();
     switch (address.verb) {
-      case 'get': {
-        const reply = isPast
-          ? { value: await this.pastReads.get(kind, address, options, start) }
-          : await this.get(request, read, start);
-        const value = kind.convertAll ? await converted(reply.value as KubeObject, kind) : reply.value;
-        return withWarning(withDeprecationWarning({ ...reply, value }, kind), read?.warning);
-      }
+      case 'get':
+        return this.get(request, isPast, read, start);
       case 'history':
         return { value: await this.history(request, start) };
       case 'inspect':
@@ -351,8 +345,29 @@ export class ApiService {
     return form ? asBatch(warned, kind, form, this.options.host.world.bus.maxPayloadBytes) : asList(warned);
   }
 
-  /** A `resourceVersion` at which the object itself did not change is treated like `asOf`. */
+  private discovery(plural: string, message: Message): ApiReply {
+    const headers = HEADER.batch in message.headers ? { [HEADER.batch]: '0' } : undefined;
+    return { value: undefined, data: discover(this.options.host.registry, plural), headers };
+  }
+
   private async get(
+    request: AddressedRequest,
+    isPast: boolean,
+    read?: CurrentRead,
+    start?: NamespaceStart,
+  ): Promise<ApiReply> {
+    const { kind, address, options } = request;
+    if (!isPast && !read && isEncodedGet(request))
+      return withDeprecationWarning(await this.reads.getEncoded(address, kind), kind);
+    const reply = isPast
+      ? { value: await this.pastReads.get(kind, address, options, start) }
+      : await this.getVersion(request, read, start);
+    const value = kind.convertAll ? await converted(reply.value as KubeObject, kind) : reply.value;
+    return withWarning(withDeprecationWarning({ ...reply, value }, kind), read?.warning);
+  }
+
+  /** A `resourceVersion` at which the object itself did not change is treated like `asOf`. */
+  private async getVersion(
     { kind, address, options }: AddressedRequest,
     read?: CurrentRead,
     start?: NamespaceStart,

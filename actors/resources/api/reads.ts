@@ -8,11 +8,12 @@ import { HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, isCustomPlural, isUnboundedPlural, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, Entry, Headers, Message } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { asServed } from '../../../schemas/kind.ts';
 import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
-import { decodeRecord, succeedsWithin, throwNoLeader, type View } from '../../runtime/index.ts';
+import { decodeRecord, succeedsWithin, throwNoLeader, type View, ViewEntry } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
 import { presentRecord } from '../definition/stored-objects.ts';
 import { type BucketReader, EventReader } from '../events/event-reader.ts';
@@ -25,8 +26,9 @@ import type { FactFeed } from './fact-feed.ts';
 import { type ListCriteria, selectedKey } from './listing.ts';
 import { Pager, pageBytes, parseContinueToken } from './paging.ts';
 import type { GatedRequest } from './request-gate.ts';
-import { allowsStale, type Options } from './requests.ts';
+import { type AddressedRequest, allowsStale, type Options } from './requests.ts';
 import { isStorePosition, pageFromStore } from './store-list.ts';
+import { storedJson } from './stored-object.ts';
 import type { CurrentRead } from './upgraded-reads.ts';
 import type { WatchOutput } from './watch-output.ts';
 import { streamWatch } from './watching.ts';
@@ -39,11 +41,16 @@ export interface ApiReply {
 }
 
 const FIRST_REREAD_MS = 25;
+/** For a record of this size, the store's last revision is cheaper to read than the record. */
+const VIEW_READ_BYTES = 8 * 1024;
+/** A get waits this long for the view to catch up, and then reads the store. */
+const VIEW_WAIT_MS = 50;
 
 export class ReadHandler {
   private readonly host: VerbHost;
   private readonly events: EventReader;
   private readonly pager = new Pager();
+  private encodedGets = 0;
 
   constructor(host: VerbHost, events: Bucket) {
     this.host = host;
@@ -90,6 +97,41 @@ export class ReadHandler {
     }
     if (!entry || entry.operation === 'delete') throw notFound(id);
     return { value: presentRecord(show(decodeRecord(entry.value, key)), entry.revision) };
+  }
+
+  /** Like {@link get} for the current version, but as a batch if the JSON can be cut out of the record. */
+  async getEncoded(id: ActorId, kind: Kind): Promise<ApiReply> {
+    this.encodedGets += 1;
+    try {
+      const entry = await this.currentEntry(id);
+      const parts = storedJson(entry, kind, {});
+      const data = parts && Buffer.concat(parts);
+      // Implied `managedFields` can make an object too large for a message.
+      const reply =
+        data && data.length <= this.host.world.bus.maxPayloadBytes / 2
+          ? { value: undefined, data, headers: { [HEADER.batch]: String(entry.objectRevision) } }
+          : { value: asServed(presentRecord(entry.record, entry.revision), kind) };
+      entry.compact();
+      return reply;
+    } finally {
+      this.encodedGets -= 1;
+    }
+  }
+
+  /** A large record comes from a confirmed view, and so do those of concurrent gets, which share the confirmation. */
+  private async currentEntry(id: ActorId): Promise<ViewEntry> {
+    const { view, bucket } = this.host;
+    const key = keyOf(id);
+    const seen = view.isSynced && view.follows(id.plural) ? view.get(key) : undefined;
+    if (seen && (seen.sizeBytes >= VIEW_READ_BYTES || this.encodedGets > 1)) {
+      const last = await bucket.lastRevision().catch(throwNoLeader);
+      await view.reach(last, VIEW_WAIT_MS).catch(() => {});
+      const confirmed = view.isSynced && view.revision >= last && view.get(key);
+      if (confirmed) return confirmed;
+    }
+    const stored = await this.readLatest(id, bucket).catch(throwNoLeader);
+    if (!stored || stored.operation === 'delete') throw notFound(id);
+    return seen?.revision === stored.revision ? seen : new ViewEntry(stored, decodeRecord(stored.value, key));
   }
 
   /** Reads the latest entry. A former leader can reply first, so the read is retried if the view has a newer value. */
@@ -248,6 +290,12 @@ export class ReadHandler {
     if (isReplaced) throw new TroupeError('UNAVAILABLE', 'Events are being reloaded');
     return { view };
   }
+}
+
+/** True for a gateway's get of a stored object's current version. Reading may add a label to a Namespace. */
+export function isEncodedGet({ kind, message, options }: AddressedRequest): boolean {
+  const isAsStored = kind.plural !== 'events' && !kind.isNamespace && !kind.convertAll;
+  return HEADER.batch in message.headers && options.resourceVersion === undefined && isAsStored;
 }
 
 interface ConfirmedView {

@@ -12,6 +12,7 @@ export class Registry {
   /** The first kind whose objects are namespaces. Without one, a namespace needs no object. */
   namespaceKind: Kind | undefined;
   private readonly definitions = new Map<string, ActorDefinition>();
+  private listed: readonly ActorDefinition[] | undefined;
   private readonly chains = new Map<string, readonly Admission[]>();
   private readonly listeners = new Set<(plural: string) => void>();
 
@@ -20,8 +21,10 @@ export class Registry {
     for (const definition of definitions) this.set(definition);
   }
 
+  /** The same array until a kind changes. */
   get all(): readonly ActorDefinition[] {
-    return [...this.definitions.values()];
+    this.listed ??= [...this.definitions.values()];
+    return this.listed;
   }
 
   get(plural: string): ActorDefinition | undefined {
@@ -52,11 +55,13 @@ export class Registry {
     }
     if (definition.kind.isNamespace) this.namespaceKind ??= definition.kind;
     this.definitions.set(plural, definition);
+    this.listed = undefined;
     this.chains.clear();
     for (const listener of this.listeners) listener(plural);
   }
 
   delete(plural: string): void {
+    this.listed = undefined;
     this.chains.clear();
     if (this.definitions.delete(plural)) for (const listener of this.listeners) listener(plural);
   }

@@ -224,3 +224,31 @@ test('the reply to a write is the same with and without batches, and advances th
   const { batch, value } = await rig.client.raw.patch(id, { patch: {}, type, acceptsBatch: true });
   expect([value, JSON.parse(String(Buffer.from(batch!))).metadata.name]).toEqual([undefined, 'd-hand']);
 });
+
+test.each([
+  ['hand', 10],
+  ['hand', 20_000],
+  ['troupe', 10],
+  ['troupe', 20_000],
+])('gets of an object by %s with %d bytes are the same with and without batches', async (manager, bytes) => {
+  const name = `e-${manager}-${bytes}`;
+  const path = `${MAPS}/${name}`;
+  const all = () => Promise.all([rig.gateway, rig.gateway, rig.older].map((one) => one.request('GET', path)));
+  for (const letter of 'ab') {
+    const body = map(name, { text: letter.repeat(bytes) });
+    const [method, to] = letter === 'a' ? ['POST', MAPS] : ['PUT', path];
+    const { value } = await rig.gateway.request(method, `${to}?fieldManager=${manager}`, { body });
+    for (const reply of await all()) expect(reply.value).toEqual(value);
+  }
+  await rig.client.delete('configmaps', name);
+  expect((await all()).map(({ status }) => status)).toEqual([404, 404, 404]);
+});
+
+test('a get of a large object does not answer from a view that lags', async () => {
+  await rig.gateway.request('POST', MAPS, { body: map('f', { text: 'a'.repeat(20_000) }) });
+  const applyEntry = jest.spyOn(rig.host.kernel.view as any, 'applyEntry').mockImplementation(() => {});
+  const patch = { type: 'application/merge-patch+json', body: { data: { text: 'new' } } };
+  await rig.gateway.request('PATCH', `${MAPS}/f`, patch);
+  expect((await rig.gateway.request('GET', `${MAPS}/f`)).value.data).toEqual({ text: 'new' });
+  applyEntry.mockRestore();
+});

@@ -1,5 +1,6 @@
 // Object requests over HTTPS, as kubectl sends them: the responses and the stored result.
 
+import { randomBytes } from 'node:crypto';
 import { gunzipSync } from 'node:zlib';
 import { Pager } from '../../../actors/resources/api/paging.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -179,6 +180,13 @@ test('compresses a large response for a client that accepts gzip', async () => {
   for await (const chunk of response) chunks.push(chunk);
   expect(response.headers['content-encoding']).toBe('gzip');
   expect(JSON.parse(gunzipSync(Buffer.concat(chunks)).toString()).data).toEqual(data);
+});
+
+test('does not compress a response that would hardly shrink', async () => {
+  const binaryData = { archive: randomBytes(200_000).toString('base64') };
+  await send('POST', MAPS, { body: { ...map('random'), binaryData } });
+  const reply = await gateway.request('GET', `${MAPS}/random`, { headers: { 'accept-encoding': 'gzip' } });
+  expect([reply.headers['content-encoding'], reply.value.binaryData]).toEqual([undefined, binaryData]);
 });
 
 test('a path without a name or namespace changes nothing', async () => {
