@@ -89,22 +89,25 @@ export class Client implements AsyncDisposable {
   protected readonly fieldValidation: FieldValidation | undefined = 'Strict';
   readonly #streams: PodStreams;
   readonly #requester: Requester;
-  readonly #shutdown = sharedAbortController();
+  /** Undefined for a derived client, which is closed with its parent. */
+  readonly #shutdown: AbortController | undefined;
   readonly #facts = new Set<FactStream>();
 
-  constructor(options: ClientOptions) {
+  constructor(options: ClientOptions, /** @internal */ parent?: Client) {
     // A subclass can have further options.
     if (new.target === Client) checkArgument(CLIENT_OPTIONS, options, 'Client: options');
     const { clock, cluster, requestTimeoutMs = CLIENT_LIMITS.requestMs } = options;
     this.cluster = cluster;
     this.clock = clock;
-    const { signal } = this.#shutdown;
+    const shared = parent?.raw.requester;
+    this.#shutdown = shared ? undefined : sharedAbortController();
+    const { signal } = shared ?? this.#shutdown!;
     const { onWarning = () => {}, session = new Session() } = options;
     const onRetry = options.onRetry ?? (() => {});
-    const subjects = subjectsOf(cluster);
-    const routes = new DirectRoutes(options.bus, options.clock, subjects);
+    const subjects = shared?.subjects ?? subjectsOf(cluster);
+    const routes = shared?.routes ?? new DirectRoutes(options.bus, options.clock, subjects);
     this.#requester = { ...options, routes, session, subjects, requestTimeoutMs, onRetry, onWarning, signal };
-    this.kinds = new Discovery(this.#requester);
+    this.kinds = parent?.kinds ?? new Discovery(this.#requester);
     this.#streams = new PodStreams(this.#requester);
     this.raw = new RawClient(this.#requester);
   }
@@ -383,7 +386,7 @@ export class Client implements AsyncDisposable {
 
   /** Closes the client's streams and pending requests. A bus that the caller supplied stays open. */
   async close(): Promise<void> {
-    this.#shutdown.abort(ABORTED);
+    this.#shutdown?.abort(ABORTED);
     for (const stream of this.#facts) stream.close();
   }
 
@@ -410,6 +413,14 @@ class UncheckedClient extends Client {
  */
 export function clientOf(options: ClientOptions): Client {
   return new UncheckedClient(options);
+}
+
+/** A client for one request of a gateway. It shares the session, kinds and lifetime of `parent`, so it costs little. */
+export function derivedClient(
+  parent: Client,
+  options: Pick<ClientOptions, 'onBehalfOf' | 'traceparent'>,
+): Client {
+  return new UncheckedClient({ ...parent.raw.requester, cluster: parent.cluster, ...options }, parent);
 }
 
 export { containerNamesOf } from './inputs.ts';

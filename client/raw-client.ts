@@ -22,6 +22,8 @@ export interface ChangesCriteria extends WatchCriteria {
 
 export interface TypedPatch {
   readonly patch: unknown;
+  /** @internal */
+  readonly json?: Uint8Array;
   /** A media type, such as `application/json-patch+json`. */
   readonly type: string;
   readonly options?: object;
@@ -44,9 +46,19 @@ export class RawClient {
 
   /** Sends a request, retrying while no host responds. Throws the error that the cluster returns. */
   ask(verb: string, id: ActorId, request: Omit<ApiRequest, 'verb' | 'id'> = {}): Promise<ApiResponse> {
-    const { body, options, isMinimal, isQuery, isCall, acceptsBatch } = request;
-    const send = (json: unknown) =>
-      callApi(this.#requester, { verb, id, body: json, options, isMinimal, isQuery, isCall, acceptsBatch });
+    const { body, json, options, isMinimal, isQuery, isCall, acceptsBatch } = request;
+    const send = (value: unknown) =>
+      callApi(this.#requester, {
+        verb,
+        id,
+        body: value,
+        json,
+        options,
+        isMinimal,
+        isQuery,
+        isCall,
+        acceptsBatch,
+      });
     if ((verb !== 'send' && verb !== 'ask') || isOrdinary(body)) return send(body);
     try {
       return send(isQuery ? taggedJson(body) : eventJson(body));
@@ -75,11 +87,12 @@ export class RawClient {
 
   /** Applies a patch of any media type to the current object, atomically. Errors: `UNSUPPORTED_MEDIA`. */
   async patch(id: ActorId, request: TypedPatch): Promise<ApiResponse> {
-    const { patch, type, options, acceptsBatch } = request;
+    const { patch, json, type, options, acceptsBatch } = request;
     const patchType = patchTypeOf(type);
-    if (patchType === 'merge') return this.ask('patch', id, { body: patch, options, acceptsBatch });
+    if (patchType === 'merge') return this.ask('patch', id, { body: patch, json, options, acceptsBatch });
     return this.ask('patch', id, {
       body: patch,
+      json,
       options: Object.assign({}, options, { patchType }),
       acceptsBatch,
     });

@@ -54,6 +54,8 @@ export interface ApiRequest {
   readonly verb: string;
   readonly id: ActorId;
   readonly body?: unknown;
+  /** @internal The body in JSON. `body` then needs only the object's name. */
+  readonly json?: Uint8Array;
   readonly options?: object;
   /** @internal A text is the value of the header (batch-form.ts). */
   readonly acceptsBatch?: boolean | string;
@@ -146,7 +148,7 @@ async function sendRequest(
   const confirms = request.isCall && !mayNotConfirm.has(session);
   if (request.isMinimal) headers[HEADER.prefer] = MINIMAL_REPLY;
   else if (confirms) headers[HEADER.prefer] = CONFIRMS_ERROR;
-  const data = encoded ?? (body === undefined ? EMPTY : encode(body));
+  const data = encoded ?? request.json ?? (body === undefined ? EMPTY : encode(body));
   const isReloading = reloadChecks.get(bus);
   if (!isMutation(verb, body, options)) {
     const via = isReloading ? awaitingReload(bus, isReloading) : bus;

@@ -7,10 +7,10 @@ import type { AccessCheck } from '../messaging/access.ts';
 import type { Attributes } from '../schemas/access/attributes.ts';
 import { ANONYMOUS, UNAUTHENTICATED, type UserInfo } from '../schemas/access/user.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { isLongRunning, requestAttributes } from './attributes.ts';
+import { isLongRunning } from './attributes.ts';
+import { lineOf } from './request-line.ts';
 import type { JsonResponse } from './responses.ts';
 import type { IncomingMessage, ServerResponse } from './server.ts';
-import { withoutWatchPath } from './watch-path.ts';
 
 const MAX_FORWARDED_ADDRESSES = 16;
 /** The client closed the connection before there was a response. */
@@ -83,13 +83,12 @@ export async function auditedCheck(
   }
 }
 
-function describeRequest({ method = 'GET', url = '/', headers, socket }: IncomingMessage): AuditedRequest {
+function describeRequest(request: IncomingMessage): AuditedRequest {
+  const { method = 'GET', url = '/', headers, socket } = request;
   const path = url.split('?', 1)[0]!;
-  const routed = method === 'GET' ? withoutWatchPath(url) : url;
-  const [routedPath = '', ...query] = routed.split('?');
   let attributes: Attributes;
   try {
-    attributes = requestAttributes(method, routedPath, new URLSearchParams(query.join('?')));
+    attributes = lineOf(request).attributes;
   } catch {
     attributes = { verb: method.toLowerCase(), path };
   }

@@ -1,22 +1,20 @@
 // Authenticates and authorizes the gateway's clients. A host makes the decision in one round trip, which is skipped for
 // an administrator's certificate.
 
-import { type Client, clientOf } from '../client/index.ts';
+import { type Client, derivedClient } from '../client/index.ts';
 import {
   ACCESS_VERB,
   type AccessCheck,
   ISSUED_TOKEN_PREFIX,
   type ReviewRequest,
-  untilRevoked,
+  recheckAccess,
 } from '../messaging/access.ts';
-import { ABORTED } from '../messaging/shared-abort.ts';
 import { ADMINISTRATOR, isAdministrator, type UserInfo } from '../schemas/access/user.ts';
 import type { Flow } from '../schemas/flow-control/classifier.ts';
-import { requestAttributes } from './attributes.ts';
 import { auditAllowed, auditedCheck, auditOf } from './audit.ts';
 import { credentialsOf } from './identity.ts';
 import { impersonatedUser } from './impersonation.ts';
-import { splitUrl } from './request.ts';
+import { lineOf } from './request-line.ts';
 import type { IncomingMessage } from './server.ts';
 import { http2StreamOf } from './server-http2.ts';
 
@@ -54,46 +52,33 @@ export async function authorizeRequest(
   request: IncomingMessage,
   isUpgrade = false,
 ): Promise<AuthorizedCaller> {
-  if (PUBLIC.test(request.url?.split('?', 1)[0] ?? '')) {
+  const line = lineOf(request);
+  if (PUBLIC.test(line.path)) {
     auditAllowed(request, undefined);
     return { user: undefined, client };
   }
   const { user, token } = credentialsOf(request, isUpgrade);
   auditOf(request)?.authenticated(user);
   const impersonate = impersonatedUser(request);
-  const ended = new AbortController();
-  let identity = user;
-  let flow: Flow | undefined;
-  if (!identity || impersonate || !isAdministrator(identity)) {
-    const { path, query } = splitUrl(request);
-    const check = {
-      user,
-      token,
-      impersonate,
-      attributes: requestAttributes(request.method ?? 'GET', path, query),
-    };
-    const reply: UserInfo & { flow?: Flow } = await auditedCheck(request, check, (sent) =>
-      checkAccess(client, { ...sent, wantsFlow: true }),
-    );
-    ({ flow, ...identity } = reply);
-    // As in Kubernetes, an open request continues after its service account token expires.
-    const recheck =
-      user || token?.startsWith(ISSUED_TOKEN_PREFIX)
-        ? check
-        : { user: identity, attributes: check.attributes };
-    void untilRevoked(client.clock, () => checkAccess(client, recheck), ended.signal).then(
-      (error) => error && abortRequest(request),
-    );
-  } else {
-    auditAllowed(request, identity);
-    if (identity.username === ADMINISTRATOR.username) return { user: identity, client };
+  if (user && !impersonate && isAdministrator(user)) {
+    auditAllowed(request, user);
+    const isDefault = user.username === ADMINISTRATOR.username;
+    return { user, client: isDefault ? client : derivedClient(client, { onBehalfOf: user }) };
   }
-  const callerClient = clientOf({ ...client.raw.requester, cluster: client.cluster, onBehalfOf: identity });
-  const release = () => {
-    ended.abort(ABORTED);
-    void callerClient.close();
-  };
-  return { user: identity, client: Object.assign(callerClient, { kinds: client.kinds }), flow, release };
+  const { attributes } = line;
+  const check = { user, token, impersonate, attributes, wantsFlow: true };
+  const reply: UserInfo & { flow?: Flow } = await auditedCheck(request, check, (sent) =>
+    checkAccess(client, sent),
+  );
+  const { flow, ...identity } = reply;
+  // As in Kubernetes, an open request continues after its service account token expires.
+  const recheck = user || token?.startsWith(ISSUED_TOKEN_PREFIX) ? check : { user: identity, attributes };
+  const { cancel } = recheckAccess(
+    client.clock,
+    () => checkAccess(client, recheck),
+    () => abortRequest(request),
+  );
+  return { user: identity, client: derivedClient(client, { onBehalfOf: identity }), flow, release: cancel };
 }
 
 /** The other requests of an HTTP/2 connection continue. */

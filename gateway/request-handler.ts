@@ -11,13 +11,13 @@ import { auditResponse } from './audit.ts';
 import { type GatewayFlowControl, RequestLimiter } from './flow-control.ts';
 import type { GatewayLimits } from './limits.ts';
 import { type AuthorizedCaller, authorizeRequest } from './permission.ts';
-import { GatewayRequest, splitUrl } from './request.ts';
+import { GatewayRequest } from './request.ts';
+import { lineOf } from './request-line.ts';
 import { statusResponse, writeResponse } from './responses.ts';
 import type { Routes } from './routes.ts';
 import type { IncomingMessage, ServerResponse } from './server.ts';
 import { http2StreamOf } from './server-http2.ts';
 import type { Upgrade } from './streams/index.ts';
-import { withoutWatchPath } from './watch-path.ts';
 
 export interface HandlerContext {
   readonly client: Client;
@@ -45,7 +45,7 @@ export async function handleHttpRequest(
     return combined.signal;
   };
   response.on('error', () => {});
-  if (request.method === 'GET') request.url &&= withoutWatchPath(request.url);
+  request.url = lineOf(request).url;
   const writeContext = {
     response,
     upgrade,
@@ -60,7 +60,8 @@ export async function handleHttpRequest(
     const { user, client, flow } = caller;
     if (user) {
       limiter = new RequestLimiter(world.flowControl, user, signal);
-      await limiter.start(request.socket, flow, request);
+      const waiting = limiter.start(request.socket, flow, request);
+      if (waiting) await waiting;
     }
     const apiRequest = new GatewayRequest({
       request,
@@ -123,5 +124,5 @@ function closeSignal(response: ServerResponse): AbortSignal {
 function logInternalError(trace: Trace, request: IncomingMessage, error: unknown): void {
   const { code, message } = asTroupeError(error);
   if (code !== 'INTERNAL') return;
-  trace.log('error', 'a request to the gateway failed', { path: splitUrl(request).path, message });
+  trace.log('error', 'a request to the gateway failed', { path: lineOf(request).path, message });
 }

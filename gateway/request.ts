@@ -1,14 +1,27 @@
 // The request that route handlers receive: its method, path and user, and its size-limited, decoded body.
 
+import { MAX_OBJECT_BYTES } from '../actors/resources/index.ts';
 import type { Client } from '../client/index.ts';
 import type { Clock } from '../messaging/ports.ts';
 import type { UserInfo } from '../schemas/access/user.ts';
-import { TroupeError } from '../schemas/errors.ts';
+import type { KubeObject } from '../schemas/object.ts';
 import { auditOf } from './audit.ts';
+import { headOf } from './bodies/decode.ts';
 import { decodeChecked } from './bodies/field-validation.ts';
+import { readBody } from './bodies/read.ts';
 import type { RequestLimiter } from './flow-control.ts';
+import { lineOf } from './request-line.ts';
 import type { IncomingMessage } from './server.ts';
 import type { Upgrade } from './streams/index.ts';
+
+/** Scanning a body of this size costs less than the rest of its request. */
+const UNPACED_BYTES = 4 * 1_024;
+
+/** With `json`, which is sent in its place, `body` may have only the fields that identify the object. */
+export interface ForwardedBody<Body = unknown> {
+  readonly body: Body;
+  readonly json?: Uint8Array;
+}
 
 export class GatewayRequest {
   readonly method: string;
@@ -29,9 +42,9 @@ export class GatewayRequest {
   private readonly init: GatewayRequestInit;
 
   constructor(init: GatewayRequestInit) {
-    const { path, query } = splitUrl(init.request);
+    const { method, path, query } = lineOf(init.request);
     this.init = init;
-    this.method = init.request.method ?? 'GET';
+    this.method = method;
     this.path = path;
     this.query = query;
     this.headers = init.request.headers;
@@ -52,17 +65,38 @@ export class GatewayRequest {
    * `UNSUPPORTED_MEDIA`.
    */
   async body(): Promise<unknown> {
-    const { method, headers, query, limiter } = this;
+    return this.decode(await this.read());
+  }
+
+  /** Like {@link body}, but does not parse a JSON object that a host can take as it is, and that `isComplete`. */
+  async forwardedBody(isComplete: (head: Partial<KubeObject>) => boolean): Promise<ForwardedBody> {
+    const { limiter, headers, client } = this;
+    const bytes = await this.read();
+    // Near a limit, whitespace and escapes must not count.
+    const fits = bytes.length <= Math.min(MAX_OBJECT_BYTES, client.raw.requester.bus.maxPayloadBytes / 2);
+    const scan = () => (fits ? headOf(bytes, headers['content-type']) : undefined);
+    const head = limiter && bytes.length > UNPACED_BYTES ? await limiter.decode(bytes.length, scan) : scan();
+    if (!head || !isComplete(head)) return { body: await this.decode(bytes) };
+    // An audit event can have the whole body.
+    return { body: auditOf(this.init.request) ? await this.decode(bytes) : head, json: bytes };
+  }
+
+  private async read(): Promise<Buffer> {
     const { request, bodyBytes } = this.init;
-    const declared = Number(headers['content-length'] ?? 0);
-    if (declared <= bodyBytes) await limiter?.beforeBody(declared);
-    const bytes = await readBody(request, bodyBytes);
+    const declared = Number(this.headers['content-length'] ?? 0);
+    const turn = declared <= bodyBytes && this.limiter?.beforeBody(declared);
+    if (turn) await turn;
+    return readBody(request, bodyBytes);
+  }
+
+  private async decode(bytes: Buffer): Promise<unknown> {
     if (bytes.length === 0) return undefined;
+    const { method, headers, query, limiter } = this;
     const options = { method, type: headers['content-type'], fieldValidation: query.get('fieldValidation') };
     const decode = () => decodeChecked(bytes, options);
     const decoded = await (limiter?.decode(bytes.length, decode) ?? decode());
     this.warnings = decoded.warnings;
-    auditOf(request)?.requestBody(decoded.value);
+    auditOf(this.init.request)?.requestBody(decoded.value);
     return decoded.value;
   }
 }
@@ -80,41 +114,7 @@ export interface GatewayRequestInit {
   readonly bodyBytes: number;
 }
 
-export function splitUrl({ url = '/' }: IncomingMessage): { path: string; query: URLSearchParams } {
-  const at = url.indexOf('?');
-  return at < 0
-    ? { path: url, query: new URLSearchParams() }
-    : { path: url.slice(0, at), query: new URLSearchParams(url.slice(at + 1)) };
-}
-
 /** The media type of a body or a patch, without its parameters. */
 export function mediaTypeOf({ headers }: Pick<GatewayRequest, 'headers'>): string {
   return (headers['content-type'] ?? 'application/json').split(';')[0]!.trim().toLowerCase();
-}
-
-async function readBody(request: IncomingMessage, maxBytes: number): Promise<Buffer> {
-  const encoding = request.headers['content-encoding'] ?? 'identity';
-  if (encoding !== 'identity')
-    throw new TroupeError('BAD_REQUEST', `unsupported content encoding ${encoding}`);
-  const declared = Number(request.headers['content-length'] ?? 0);
-  if (declared > maxBytes) throw tooLarge(maxBytes);
-  // A small body arrives with its headers.
-  if (declared > 0 && request.readableLength === declared) return request.read() as Buffer;
-  const chunks: Buffer[] = [];
-  let length = 0;
-  try {
-    for await (const chunk of request) {
-      length += chunk.length;
-      if (length > maxBytes) throw tooLarge(maxBytes);
-      chunks.push(chunk);
-    }
-  } catch (error) {
-    if (error instanceof TroupeError) throw error;
-    throw new TroupeError('BAD_REQUEST', 'the request body is incomplete', { cause: error });
-  }
-  return Buffer.concat(chunks);
-}
-
-function tooLarge(maxBytes: number): TroupeError {
-  return new TroupeError('TOO_LARGE', `Request entity too large: limit is ${maxBytes}`);
 }

@@ -1,16 +1,17 @@
 // Counts and traces the gateway's requests, and routes the paths that serve metrics.
 
 import type { FlowControl } from '../actors/flow-control/flow-control.ts';
-import { type Client, clientOf } from '../client/index.ts';
+import { type Client, derivedClient } from '../client/index.ts';
 import { HEADER } from '../messaging/envelope.ts';
 import { render } from '../messaging/telemetry/exposition.ts';
 import { METRICS_TYPE, RequestMetrics, single } from '../messaging/telemetry/metrics.ts';
 import { discoverHosts, scrape } from '../messaging/telemetry/scrape.ts';
 import { isTraceparent, NOT_SAMPLED, type Span, type Tracer } from '../messaging/telemetry/tracer.ts';
 import { BUILT_IN } from '../schemas/kinds.ts';
-import { isLongRunning, requestAttributes } from './attributes.ts';
+import { isLongRunning } from './attributes.ts';
 import type { PathParams } from './objects/target.ts';
-import { type GatewayRequest, splitUrl } from './request.ts';
+import type { GatewayRequest } from './request.ts';
+import { lineOf } from './request-line.ts';
 import type { GatewayResponse } from './responses.ts';
 import type { IncomingMessage, ServerResponse } from './server.ts';
 
@@ -56,7 +57,6 @@ export class GatewayTelemetry {
     span?.set({ 'http.response.status_code': code });
     if (code >= 500) span?.fail(undefined);
     span?.end();
-    await client?.close();
   }
 
   /** GET routes by path. */
@@ -95,19 +95,14 @@ export class GatewayTelemetry {
     const parent = isTraceparent(given) ? given : undefined;
     const { verb, resource, isStream } = requestLabels(request, 0);
     if (isStream || (!parent && !WRITES.includes(verb))) return {};
-    const attributes = { 'http.request.method': request.method, 'url.path': splitUrl(request).path };
+    const attributes = { 'http.request.method': request.method, 'url.path': lineOf(request).path };
     const span = this.tracer.start(`gateway ${verb} ${resource}`.trim(), {
       parent,
       kind: 'server',
       attributes,
     });
-    const { raw, cluster, kinds } = this.client;
-    const client = clientOf({
-      ...raw.requester,
-      cluster,
-      traceparent: () => span?.traceparent ?? NOT_SAMPLED,
-    });
-    return { span, client: Object.assign(client, { kinds }) };
+    const client = derivedClient(this.client, { traceparent: () => span?.traceparent ?? NOT_SAMPLED });
+    return { span, client };
   }
 }
 
@@ -130,13 +125,12 @@ function targets(
  * succeeded.
  */
 function requestLabels(request: IncomingMessage, code: number): RequestLabels {
-  const { path, query } = splitUrl(request);
   try {
-    const target = requestAttributes(request.method ?? 'GET', path, query);
+    const target = lineOf(request).attributes;
     const { resource = '' } = target;
     const isNamed =
       (code > 100 && code < 300) || (code !== 401 && BUILT_IN.find(resource)?.plural === resource);
-    const verb = [...READS, ...WRITES].includes(target.verb) ? target.verb : 'other';
+    const verb = READS.includes(target.verb) || WRITES.includes(target.verb) ? target.verb : 'other';
     return { verb, resource: isNamed ? resource : '', isStream: isLongRunning(target) };
   } catch {
     return { verb: 'other', resource: '', isStream: false };

@@ -4,7 +4,7 @@ import type { ReviewKind } from '../schemas/access/reviews.ts';
 import type { UserInfo } from '../schemas/access/user.ts';
 import { hasCode, type TroupeError } from '../schemas/errors.ts';
 import { asTroupeError } from './envelope.ts';
-import type { Clock } from './ports.ts';
+import type { Clock, Timer } from './ports.ts';
 
 export const ACCESS_VERB = 'access';
 
@@ -63,22 +63,46 @@ const RECHECK_MS = 10_000;
 /** How long a request stays open while checks fail without a decision. Long enough for a leader election. */
 const UNVERIFIED_MS = 30_000;
 
-/** Repeats `check` while a request is open. Resolves to the error that must end it, or undefined once it has ended. */
-export async function untilRevoked(
+/** Repeats `check` until the timer is cancelled, or calls `onRevoked` with the error that must end the request. */
+export function recheckAccess(
   clock: Clock,
   check: () => Promise<unknown>,
-  ended: AbortSignal,
-): Promise<TroupeError | undefined> {
-  for (let allowedAt = clock.monotonic(); ; ) {
-    await clock.sleep(RECHECK_MS, ended);
-    if (ended.aborted) return undefined;
+  onRevoked: (error: TroupeError) => void,
+): Timer {
+  let allowedAt = clock.monotonic();
+  let isCancelled = false;
+  const recheck = async () => {
     try {
       await check();
       allowedAt = clock.monotonic();
     } catch (error) {
-      if (ended.aborted) return undefined;
       const isDenied = hasCode(error, 'UNAUTHORIZED', 'FORBIDDEN');
-      if (isDenied || clock.monotonic() - allowedAt >= UNVERIFIED_MS) return asTroupeError(error);
+      if (!isCancelled && (isDenied || clock.monotonic() - allowedAt >= UNVERIFIED_MS))
+        return onRevoked(asTroupeError(error));
     }
-  }
+    if (!isCancelled) timer = clock.after(RECHECK_MS, recheck);
+  };
+  let timer = clock.after(RECHECK_MS, recheck);
+  return {
+    cancel() {
+      isCancelled = true;
+      timer.cancel();
+    },
+  };
+}
+
+/** Like {@link recheckAccess}, until a signal. Resolves to the error, or undefined once the request has ended. */
+export function untilRevoked(
+  clock: Clock,
+  check: () => Promise<unknown>,
+  ended: AbortSignal,
+): Promise<TroupeError | undefined> {
+  return new Promise((resolve) => {
+    if (ended.aborted) return resolve(undefined);
+    const timer = recheckAccess(clock, check, resolve);
+    ended.addEventListener('abort', () => {
+      timer.cancel();
+      resolve(undefined);
+    });
+  });
 }

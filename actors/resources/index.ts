@@ -119,6 +119,6 @@ export { Registry } from './registry/registry.ts';
 export { withStoredParts } from './upgrades/shown-records.ts';
 export { applyDocument, asApplied } from './verbs/merge.ts';
 export { withImpliedManager } from './verbs/ownership/update.ts';
-export { checkKindSize } from './verbs/sizes.ts';
+export { checkKindSize, MAX_OBJECT_BYTES } from './verbs/sizes.ts';
 export { statusPartOf } from './verbs/status-writes.ts';
 export { checkDepth, PROPAGATION } from './verbs/verbs.ts';

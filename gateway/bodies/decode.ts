@@ -1,10 +1,12 @@
 // Decodes request bodies of any supported media type into plain values. Does not validate them as objects.
+import { isUtf8 } from 'node:buffer';
 import { TroupeError } from '../../schemas/errors.ts';
 import { quote } from '../../schemas/findings.ts';
 import { isTooDeep, MAX_DEPTH } from '../../schemas/json.ts';
+import type { KubeObject } from '../../schemas/object.ts';
 import { parseYamlBody } from '../../schemas/yaml/task.ts';
-import { duplicateKeys } from './duplicates.ts';
 import { decodeProtobuf } from './protobuf.ts';
+import { scanJson } from './scan.ts';
 
 /** The same limit as in Kubernetes. A single object is further limited by the NATS maximum payload. */
 export const MAX_BODY_BYTES = 3 * 1024 * 1024;
@@ -13,6 +15,11 @@ export const MAX_BODY_BYTES = 3 * 1024 * 1024;
 const MAX_YAML_BYTES = 128 * 1024;
 
 const PROTOBUF = 'application/vnd.kubernetes.protobuf';
+const JSON_TYPE = /^\s*application\/([\w-]+\+)?json\s*(;|$)/i;
+const YAML_TYPE = /^\s*application\/([\w-]+\+)?yaml\s*(;|$)/i;
+const OPEN_BRACE = 0x7b;
+
+const utf8 = new TextDecoder('utf-8', { fatal: true });
 
 /** Receives a message for each key that the body repeats. */
 type OnDuplicate = (message: string) => void;
@@ -38,11 +45,24 @@ export function decodeBody(
   return value;
 }
 
+/**
+ * The fields that identify the object of a body, if a host can take the body as it is: a JSON object without repeated
+ * keys. The host checks the syntax. Undefined if the body needs {@link decodeBody}.
+ */
+export function headOf(bytes: Buffer, contentType = 'application/json'): Partial<KubeObject> | undefined {
+  const isJson = JSON_TYPE.test(contentType);
+  if (!(isJson || YAML_TYPE.test(contentType)) || bytes[0] !== OPEN_BRACE || !isUtf8(bytes)) return undefined;
+  const text = bytes.toString();
+  // YAML can begin with a brace too, and only a parser can tell.
+  if (!isJson && parseJson(text) === undefined) return undefined;
+  const { head, duplicates, depth } = scanJson(text);
+  return duplicates.length === 0 && depth <= MAX_DEPTH ? head : undefined;
+}
+
 function decoderFor(contentType: string): (bytes: Uint8Array, onDuplicate?: OnDuplicate) => unknown {
-  const type = contentType.split(';')[0]!.trim().toLowerCase();
-  if (/^application\/([\w-]+\+)?json$/.test(type)) return fromJson;
-  if (/^application\/([\w-]+\+)?yaml$/.test(type)) return fromYaml;
-  if (type === PROTOBUF) return decodeProtobuf;
+  if (JSON_TYPE.test(contentType)) return fromJson;
+  if (YAML_TYPE.test(contentType)) return fromYaml;
+  if (contentType.split(';')[0]!.trim().toLowerCase() === PROTOBUF) return decodeProtobuf;
   const accepted = `application/json, application/yaml, ${PROTOBUF}`;
   throw new TroupeError(
     'UNSUPPORTED_MEDIA',
@@ -64,7 +84,8 @@ function parseJson(text: string, onDuplicate?: OnDuplicate): unknown {
   } catch {
     return undefined;
   }
-  if (onDuplicate) for (const path of duplicateKeys(text)) onDuplicate(`duplicate field ${quote(path)}`);
+  if (onDuplicate)
+    for (const path of scanJson(text).duplicates) onDuplicate(`duplicate field ${quote(path)}`);
   return value;
 }
 
@@ -88,7 +109,7 @@ function fromYaml(bytes: Uint8Array, onDuplicate?: OnDuplicate): unknown {
 
 function textOf(bytes: Uint8Array): string {
   try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
+    return utf8.decode(bytes);
   } catch (cause) {
     throw unreadableBody('it is not UTF-8', cause);
   }

@@ -1,4 +1,4 @@
-// Applies `fieldValidation` to repeated keys. Only the gateway sees them, because hosts receive the decoded body.
+// Applies `fieldValidation` to repeated keys. Only the gateway sees them, because it decodes such a body for the host.
 import { TroupeError } from '../../schemas/errors.ts';
 import { quote } from '../../schemas/findings.ts';
 import { decodeObject } from '../../schemas/validate.ts';

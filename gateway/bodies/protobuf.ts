@@ -2,6 +2,7 @@
 // and does not fall back to JSON. As in kube-apiserver, an unknown field is skipped: Go clients write retired fields
 // even when they are empty. In the message tables, `many` marks a repeated field or a map, and `keepsEmpty` a field
 // that appears in JSON even when it is empty.
+import { isUtf8 } from 'node:buffer';
 import protobuf from 'protobufjs/minimal.js';
 import { TroupeError } from '../../schemas/errors.ts';
 import { MAX_DEPTH } from '../../schemas/json.ts';
@@ -26,8 +27,6 @@ const INT32 = 2 ** 31;
 const MAX_NESTING = 2 * MAX_DEPTH;
 const EMPTY = Buffer.alloc(0);
 
-const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-
 /**
  * Decodes a body of type `application/vnd.kubernetes.protobuf`.
  *
@@ -42,7 +41,7 @@ export function decodeProtobuf(bytes: Uint8Array): Values {
   } catch (cause) {
     // A SyntaxError quotes the text, which may be a Secret.
     if ((cause as Error).name === 'SyntaxError') throw malformedProtobuf('an embedded object is not JSON');
-    // The reader throws a RangeError for a truncated value, and the text decoder throws a TypeError.
+    // The reader throws a RangeError for a truncated value.
     throw cause instanceof TroupeError ? cause : malformedProtobuf((cause as Error).message, cause);
   }
 }
@@ -64,12 +63,13 @@ function read(bytes: Buffer, name: string, { messages, depth }: Scope): Values {
   if (depth > MAX_NESTING) throw malformedProtobuf(`it is nested more than ${MAX_NESTING} messages deep`);
   const scope = { messages, depth: depth + 1 };
   const reader = protobuf.Reader.create(bytes);
+  const fields = messages.get(name)!;
   const values: Values = {};
   const seen = new Set<number>();
   while (reader.pos < reader.len) {
     const tag = reader.uint32();
     const number = tag >>> 3;
-    const field = messages.get(name)!.get(number);
+    const field = fields.get(number);
     if (number === 0) throw malformedProtobuf(`${name} has a field with the number 0`);
     if (field === undefined) {
       reader.skipType(tag & 7);
@@ -112,7 +112,7 @@ function readField(
   scope: Scope,
   messageName: string,
 ): unknown {
-  const isNumber = ['int32', 'int64', 'bool'].includes(type) && many !== 'map';
+  const isNumber = (type === 'int32' || type === 'int64' || type === 'bool') && many !== 'map';
   if (wireType !== (type === 'double' ? FIXED_64 : isNumber ? VARINT : LENGTH_DELIMITED))
     throw malformedProtobuf(`${messageName}.${name} is not of type ${type}`);
   if (type === 'double') return readDouble(reader, `${messageName}.${name}`);
@@ -124,12 +124,19 @@ function readField(
 
 /** Decodes a length-delimited value: a string, bytes or a message. */
 function decodeDelimited(bytes: Buffer, type: string, scope: Scope): unknown {
-  if (type === 'string') return text.decode(bytes);
+  if (type === 'string') return textOf(bytes);
   if (type === 'bytes') return bytes.toString('base64');
   if (type === 'body') return bytes;
   const values = read(bytes, type, scope);
   const toJson = JSON_FORMS[type];
   return toJson ? toJson(values) : values;
+}
+
+/** The conversion replaces invalid bytes, so only a text with a replacement character needs a check. */
+function textOf(bytes: Buffer): string {
+  const text = bytes.toString();
+  if (text.includes('\uFFFD') && !isUtf8(bytes)) throw malformedProtobuf('a string is not UTF-8');
+  return text;
 }
 
 function readVarint(reader: protobuf.Reader, type: string, path: string): number | boolean {
@@ -149,7 +156,7 @@ function readDouble(reader: protobuf.Reader, path: string): number {
 /** A map entry is a message: field 1 is the key and field 2 the value. Either may be omitted when empty. */
 function decodeMapEntry(bytes: Buffer, type: string, scope: Scope, path: string): [string, unknown] {
   const reader = protobuf.Reader.create(bytes);
-  let key: Uint8Array = EMPTY;
+  let key: Buffer = EMPTY;
   let value: Uint8Array = EMPTY;
   while (reader.pos < reader.len) {
     const tag = reader.uint32();
@@ -158,7 +165,7 @@ function decodeMapEntry(bytes: Buffer, type: string, scope: Scope, path: string)
     if (tag >>> 3 === 1) key = part;
     else value = part;
   }
-  return [text.decode(key), decodeDelimited(value as Buffer, type, scope)];
+  return [textOf(key), decodeDelimited(value as Buffer, type, scope)];
 }
 
 function malformedProtobuf(reason: string, cause?: unknown): TroupeError {

@@ -18,7 +18,7 @@ export async function patchObject(
   target: Target,
 ): Promise<JsonResponse> {
   const type = mediaTypeOf(request);
-  const patch = await request.body();
+  const { body: patch, json } = await request.forwardedBody(() => true);
   const options = { ...writeOptions(request), subresource: target.subresource || undefined };
   const acceptsBatch = !requestedForm(request);
   if (type === APPLY) {
@@ -27,14 +27,16 @@ export async function patchObject(
     return writeResultResponse(
       request,
       target,
-      await raw.ask('apply', target.id, { body: patch, options: owned, acceptsBatch }).catch(throwApplyError),
+      await raw
+        .ask('apply', target.id, { body: patch, json, options: owned, acceptsBatch })
+        .catch(throwApplyError),
     );
   }
   const pinned = { ...options, resourceVersion: versionIn(patch) };
   return writeResultResponse(
     request,
     target,
-    await raw.patch(target.id, { patch, type, options: pinned, acceptsBatch }),
+    await raw.patch(target.id, { patch, json, type, options: pinned, acceptsBatch }),
   );
 }
 

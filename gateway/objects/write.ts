@@ -1,10 +1,10 @@
 // The create and replace verbs, and the options of all writes: field validation, field manager and dry run.
 import type { Client } from '../../client/index.ts';
 import type { ApiResponse } from '../../client/request.ts';
-import { HEADER } from '../../messaging/envelope.ts';
+import { decode, HEADER } from '../../messaging/envelope.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { GatewayRequest } from '../request.ts';
+import type { ForwardedBody, GatewayRequest } from '../request.ts';
 import type { JsonResponse } from '../responses.ts';
 import { representationFor, requestedForm } from './representation.ts';
 import type { Target } from './target.ts';
@@ -67,7 +67,7 @@ export async function createObject(
   request: GatewayRequest,
   target: Target,
 ): Promise<JsonResponse> {
-  const body = await readBodyObject(request, target);
+  const { body, json } = await readBodyObject(request, target);
   // The host takes the name from the object, or generates one.
   const id = { ...target.id, name: '' };
   return writeResultResponse(
@@ -75,6 +75,7 @@ export async function createObject(
     target,
     await raw.ask('create', id, {
       body,
+      json,
       options: writeOptions(request),
       acceptsBatch: !requestedForm(request),
     }),
@@ -87,9 +88,10 @@ export async function replaceObject(
   request: GatewayRequest,
   target: Target,
 ): Promise<JsonResponse> {
-  const body = await readBodyObject(request, target);
+  const { body, json } = await readBodyObject(request, target);
   const args = {
     body: withoutZeroVersion(body),
+    json,
     options: writeOptions(request),
     acceptsBatch: !requestedForm(request),
   };
@@ -99,11 +101,12 @@ export async function replaceObject(
     // A body with a UID refers to an object that no longer exists, so the client does not intend to create one.
     const mayCreate = CREATED_BY_UPDATE.includes(target.kind.plural) && !body.metadata?.uid;
     if (!mayCreate || !hasCode(error, 'NOT_FOUND')) throw error;
-    const fresh = { ...body, metadata: { ...body.metadata, resourceVersion: undefined } };
+    const whole = json ? (decode(json) as KubeObject) : body;
+    const fresh = { ...whole, metadata: { ...whole.metadata, resourceVersion: undefined } };
     return writeResultResponse(
       request,
       target,
-      await raw.ask('create', target.id, { ...args, body: fresh }),
+      await raw.ask('create', target.id, { ...args, body: fresh, json: undefined }),
       201,
     );
   }
@@ -132,8 +135,13 @@ export function writeResultResponse(
 }
 
 /** Errors: `BAD_REQUEST`, with kube-apiserver's wording, if the body has another kind than the path. */
-async function readBodyObject(request: GatewayRequest, { kind, id }: Target): Promise<Partial<KubeObject>> {
-  const body = (await request.body()) as Partial<KubeObject> | undefined;
+async function readBodyObject(
+  request: GatewayRequest,
+  { kind, id }: Target,
+): Promise<ForwardedBody<Partial<KubeObject>>> {
+  const { body, json } = (await request.forwardedBody(needsNoChange)) as ForwardedBody<
+    Partial<KubeObject> | undefined
+  >;
   if (typeof body !== 'object' || body === null || Array.isArray(body)) {
     throw new TroupeError('BAD_REQUEST', 'the body of the request must be an object');
   }
@@ -154,5 +162,9 @@ async function readBodyObject(request: GatewayRequest, { kind, id }: Target): Pr
     const text = 'the namespace of the provided object does not match the namespace sent on the request';
     throw new TroupeError('BAD_REQUEST', text);
   }
-  return { ...body, apiVersion: kind.apiVersion, kind: kind.kind };
+  return json ? { body, json } : { body: { ...body, apiVersion: kind.apiVersion, kind: kind.kind } };
+}
+
+function needsNoChange({ apiVersion, kind, metadata }: Partial<KubeObject>): boolean {
+  return apiVersion !== undefined && kind !== undefined && metadata?.resourceVersion !== '0';
 }

@@ -1,9 +1,10 @@
 // Keys that a request body repeats, under each `fieldValidation`.
 import fc from 'fast-check';
-import { duplicateKeys } from '../../../gateway/bodies/duplicates.ts';
+import { scanJson } from '../../../gateway/bodies/scan.ts';
 import { type ClusterGateway, startSpecGateway } from '../../support/gateway.ts';
 
 const MAPS = '/api/v1/namespaces/default/configmaps';
+const duplicateKeys = (json: string) => scanJson(json).duplicates;
 
 let api: ClusterGateway;
 beforeAll(async () => {
