@@ -29,7 +29,7 @@ export function selectEntries<Plural extends string>(
 ): EntryOf<Plural>[] {
   const found: ViewEntry[] = [];
   const prefix = criteria.namespace === '' ? '' : `${kind.plural}.${toToken(criteria.namespace)}.`;
-  const isSelected = selectorOf(criteria);
+  const isSelected = filterOf(criteria);
   const look = (entry: ViewEntry) => {
     if (entry.key.startsWith(prefix) && isSelected(entry)) found.push(entry);
     entry.compact();
@@ -40,7 +40,7 @@ export function selectEntries<Plural extends string>(
 }
 
 /** Tests all criteria but the namespace. */
-export function selectorOf(criteria: ListCriteria): (entry: ViewEntry) => boolean {
+export function filterOf(criteria: ListCriteria): (entry: ViewEntry) => boolean {
   const { labels, fields = [], show } = criteria;
   const terms = fields.map((term) => ({ term, read: readerOf(term.field) }));
   return (entry) => {

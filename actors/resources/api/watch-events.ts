@@ -31,7 +31,7 @@ const PROBE_SHARE = 1 / 4;
 const NEWLINE = Uint8Array.of(10);
 const CLOSE_BRACE = Uint8Array.of(125);
 
-/** The event type for a watcher with this selector; undefined if it gets no event for the change. */
+/** The event type for a watcher with this filter; undefined if it gets no event for the change. */
 export function watchEventType(
   { now, before }: Change,
   isSelected: (entry: ViewEntry) => boolean,

@@ -19,7 +19,7 @@ import { truncateWarnings } from '../verbs/result-headers.ts';
 import { ConversionQueue } from './conversion-queue.ts';
 import type { FactFeed } from './fact-feed.ts';
 import { inNamespace, type ListCriteria, matchesConverted, selectedKey } from './listing.ts';
-import { selectEntries, selectorOf } from './selection.ts';
+import { filterOf, selectEntries } from './selection.ts';
 import type { CurrentRead } from './upgraded-reads.ts';
 import {
   type ChangeType,
@@ -85,7 +85,7 @@ class WatchSender {
 
   constructor(request: WatchRequest) {
     this.request = request;
-    this.isSelected = selectorOf(request.criteria);
+    this.isSelected = filterOf(request.criteria);
     this.only = selectedKey(request.kind, request.criteria);
     const { convertAll } = request.kind;
     this.conversionQueue =

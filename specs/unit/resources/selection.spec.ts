@@ -1,7 +1,7 @@
 // Indexes and cached labels and fields select the same objects as a look at every record, and cost less.
 import fc from 'fast-check';
 import { inNamespace, matchesCriteria, parseListCriteria } from '../../../actors/resources/api/listing.ts';
-import { selectEntries, selectorOf } from '../../../actors/resources/api/selection.ts';
+import { filterOf, selectEntries } from '../../../actors/resources/api/selection.ts';
 import { watchEventType } from '../../../actors/resources/api/watch-events.ts';
 import { Snapshot } from '../../../actors/resources/history/view-history.ts';
 import { CompactedLog, View, ViewEntry } from '../../../actors/runtime/index.ts';
@@ -19,20 +19,25 @@ const KINDS = {
 async function viewOf({ plural }: { plural: string }) {
   const clock = new ManualClock();
   const store = memoryNetwork({ clock, random: seededRandom(1) }).store('writer');
-  const bucket = await clock.until(store.bucket('objects', { history: 64 } as never));
+  const bucket = await clock.until(store.bucket('objects', { history: 64 }));
   const view = new View({ bucket: new CompactedLog(bucket), clock, trace: silentTrace, backlog: 10_000 });
   await clock.until(view.start());
   const records = new Map<string, any>();
-  const write = async (changes: readonly any[]) => {
-    const writes = changes.map(({ namespace, name, labels, nodeName, state, isDeleted }) => {
+  const revisions = new Map<string, number>();
+  const apply = async (changes: readonly any[]) => {
+    for (const { namespace, name, labels, nodeName, state, isDeleted } of changes) {
       const key = keyOf({ plural, namespace, name });
-      if (isDeleted) return records.delete(key) && bucket.delete(key);
+      if (isDeleted) {
+        if (records.delete(key)) await bucket.delete(key, revisions.get(key)!);
+        continue;
+      }
       const object = { metadata: { namespace, name, labels }, spec: { nodeName } };
       records.set(key, { object, actor: { value: state } });
-      return bucket.put(key, encode(records.get(key)));
-    });
-    await clock.until(Promise.all(writes).then(() => view.freshness.confirm()));
+      revisions.set(key, await bucket.put(key, encode(records.get(key))));
+    }
+    await view.freshness.confirm();
   };
+  const write = (changes: readonly any[]) => clock.until(apply(changes));
   return { view, records, write };
 }
 
@@ -106,8 +111,7 @@ test.each(Object.keys(KINDS))(
           const known = new Map<string, ViewEntry>(entries.map((entry) => [entry.key, entry]));
           watches.push({ criteria, known });
           view.onChange((one) => {
-            const type =
-              inNamespace(one.key, criteria.namespace) && watchEventType(one, selectorOf(criteria));
+            const type = inNamespace(one.key, criteria.namespace) && watchEventType(one, filterOf(criteria));
             if (type === 'DELETED') known.delete(one.key);
             else if (type === (known.has(one.key) ? 'MODIFIED' : 'ADDED')) known.set(one.key, one.now!);
           });
