@@ -70,7 +70,7 @@ export function serverSideApply(
   };
   if (!current)
     return withManagedFields(
-      removeReleased(document, description, () => false, true) as KubeObject,
+      removeReleased(document, description, new Set(), true) as KubeObject,
       toManagedFields([own]),
     );
 
@@ -88,15 +88,9 @@ export function serverSideApply(
       owner.manager === DEFAULT_MANAGER ? afterChange(owner, { set: new Map(), removed: inherited }) : owner,
     );
 
-  const stillOwned = withAncestorPaths([paths, ...others.map((owner) => owner.paths)]).add(METADATA_PATH);
-  const released = withAncestorPaths([former?.paths ?? inherited]);
+  const released = releasedPaths(former?.paths ?? inherited, paths, others);
   const whole = mergeApplied(current, isStatus ? statusPartOf(document, kind) : document, description);
-  const wanted = removeReleased(
-    whole,
-    description,
-    (path) => released.has(path) && !stillOwned.has(path),
-    isStatus,
-  ) as KubeObject;
+  const wanted = removeReleased(whole, description, released, isStatus) as KubeObject;
 
   const change = diffFields(current, wanted, options);
   const isConflict = (path: string) =>
@@ -125,12 +119,28 @@ function clientSidePaths(current: KubeObject, scope: FieldScope): Set<string> {
   return new Set(same.map(([path]) => path));
 }
 
-/** The given paths and all their ancestors. */
-function withAncestorPaths(sets: readonly ReadonlySet<string>[]): Set<string> {
+/** The paths that the manager no longer applies, and their ancestors, except those with a field that is still owned. */
+function releasedPaths(
+  former: ReadonlySet<string>,
+  applied: ReadonlySet<string>,
+  others: readonly FieldOwner[],
+): Set<string> {
+  const released = withAncestorPaths([...former].filter((path) => !applied.has(path)));
+  if (released.size === 0) return released;
+  const owned = withAncestorPaths([...applied, ...others.flatMap(({ paths }) => [...paths])]).add(
+    METADATA_PATH,
+  );
+  return new Set([...released].filter((path) => !owned.has(path)));
+}
+
+function withAncestorPaths(paths: readonly string[]): Set<string> {
   const all = new Set<string>();
-  for (const path of sets.flatMap((set) => [...set])) {
-    for (let end = path.length; end > 0; end = path.lastIndexOf(PATH_SEPARATOR, end - 1))
-      all.add(path.slice(0, end));
+  for (const path of paths) {
+    for (let end = path.length; end > 0; end = path.lastIndexOf(PATH_SEPARATOR, end - 1)) {
+      const { size } = all;
+      // A known path has its ancestors there already.
+      if (all.add(path.slice(0, end)).size === size) break;
+    }
   }
   return all;
 }

@@ -68,10 +68,9 @@ export function isUnchanged(before: KubeObject, after: KubeObject): boolean {
       )
       .sort();
   if (!sameJson(before, withManagedFields(after, before.metadata.managedFields))) return false;
-  return (
-    before.metadata.managedFields === after.metadata.managedFields ||
-    sameJson(comparable(before), comparable(after))
-  );
+  const untimed = ({ metadata }: KubeObject) =>
+    metadata.managedFields?.map((one) => ({ ...one, time: undefined }));
+  return sameJson(untimed(before), untimed(after)) || sameJson(comparable(before), comparable(after));
 }
 
 function addPaths(paths: Set<string>, tree: unknown, path: string): Set<string> {

@@ -91,7 +91,8 @@ export function mergeApplied(live: unknown, applied: unknown, schema: Descriptio
 }
 
 /** Orders parts as Kubernetes does: applied parts in their own order, and live-only parts near their old position. */
-function mergeOrder(old: readonly Part[], given: readonly Part[]): Part[] {
+function mergeOrder(old: readonly Part[], given: readonly Part[]): readonly Part[] {
+  if (old.length === given.length && old.every(({ name }, at) => name === given[at]!.name)) return given;
   const oldNames = new Set(old.map(({ name }) => name));
   const names = new Set(given.map(({ name }) => name));
   const shared = given.filter(({ name }) => oldNames.has(name)).map(({ name }) => name);
@@ -133,27 +134,25 @@ function mergeOrder(old: readonly Part[], given: readonly Part[]): Part[] {
 export function removeReleased(
   value: unknown,
   schema: Description | undefined,
-  isReleased: (path: string) => boolean,
+  released: ReadonlySet<string>,
   keepsStructs: boolean,
   path = '',
 ): unknown {
   const parts = partsOf(value, schema);
   if (parts === undefined) return value;
-  const kept = parts.flatMap((part) => {
-    const at = childPath(path, part.name);
-    const rest = removeReleased(part.value, part.schema, isReleased, keepsStructs, at);
-    const isRemovedWhole =
-      part.isOwnedAsItem || (!keepsStructs && part.schema?.type === 'object' && part.name !== 'f:metadata');
-    return isReleased(at) && (isRemovedWhole || !partsOf(rest, part.schema)?.length)
-      ? []
-      : [{ ...part, value: rest }];
-  });
+  const kept: Pick<Part, 'name' | 'value'>[] = [];
+  for (const { name, value: inner, schema: of, isOwnedAsItem } of parts) {
+    const at = released.size > 0 ? childPath(path, name) : '';
+    const rest = removeReleased(inner, of, released, keepsStructs, at);
+    const isRemovedWhole = isOwnedAsItem || (!keepsStructs && of?.type === 'object' && name !== 'f:metadata');
+    if (!released.has(at) || (!isRemovedWhole && partsOf(rest, of)?.length)) kept.push({ name, value: rest });
+  }
   return fromParts(value, kept);
 }
 
 const childPath = (path: string, name: string) => (path === '' ? name : `${path}${PATH_SEPARATOR}${name}`);
 
-function fromParts(like: unknown, parts: readonly Part[]): unknown {
+function fromParts(like: unknown, parts: readonly Pick<Part, 'name' | 'value'>[]): unknown {
   if (Array.isArray(like)) return parts.map(({ value }) => value);
   return Object.fromEntries(parts.map(({ name, value }) => [name.slice('f:'.length), value]));
 }
@@ -198,8 +197,9 @@ function itemsOf(list: readonly unknown[], schema: Description | undefined): Par
   }
   const keys = schema?.listMapKeys ?? (mergeKey === undefined ? [] : [mergeKey]);
   if (listType !== 'map' || keys.length === 0) return undefined;
+  const sorted = keys.toSorted();
   return list.map((value) => {
-    const known = [...keys].sort().map((key) => {
+    const known = sorted.map((key) => {
       const given = isPlainObject(value) ? value[key] : undefined;
       return [key, given ?? items?.fields?.[key]?.default ?? ''];
     });
