@@ -21,7 +21,7 @@ import {
 import { NodeClaim, NodeClaimAnswer } from '../schemas/protocols/node-holder.ts';
 import { ScrapeAccess } from '../schemas/protocols/scrape.ts';
 import { RateReply, RateRequest } from '../schemas/service/request-rate.ts';
-import { CountersRequest, NodeCounters, NodeUse } from '../schemas/usage.ts';
+import { CountersRequest, NodeCounters, NodeUse, UsageRequest } from '../schemas/usage.ts';
 import { NodeDescribed } from './node/events.ts';
 import { DisruptionReply, DisruptionRequest } from './pod/disruption/events.ts';
 import { PodEvict } from './pod/events.ts';
@@ -205,7 +205,8 @@ export const API_MESSAGES: readonly MessageRow[] = [
   ),
   row(
     'usage',
-    'Resource usage of pods (`_`: a list) or nodes. `labelSelector`. Unresponsive nodes produce warnings.',
+    'Resource usage of pods (`_`: a list) or nodes. `labelSelector`; `traffic` for the NATS traffic of pods ' +
+      'instead. Unresponsive nodes produce warnings.',
     'nothing',
     'a PodMetricsList or NodeMetricsList',
   ),
@@ -237,8 +238,8 @@ export const NODE_MESSAGES: readonly MessageRow[] = [
   {
     subject: toNode('usage'),
     from: 'NATS API',
-    about: "Report the pod's usage.",
-    body: 'nothing',
+    about: "Report the pods' usage. For `traffic`, the reply has `at`, and `pods` with `uid` and `nats`.",
+    body: UsageRequest,
     answer: NodeUse,
   },
   {

@@ -170,7 +170,7 @@ export const COMMANDS: readonly CommandRow[] = [
   },
   {
     name: 'top',
-    summary: 'Show CPU and memory usage of pods or nodes',
+    summary: 'Show the usage and NATS traffic of pods, workloads or nodes',
     load: () => import('./commands/top.ts'),
   },
   {

@@ -1,7 +1,9 @@
 // Diagnoses an object of a live cluster, for `troupe why` and for a wait that has failed. It loads the schemas of the
 // cluster's kinds, so code that `troupe/actors` loads must import it on first use.
-import { type Cause, diagnoseLive, formatCause } from '../schemas/diagnosis/diagnose.ts';
+import { type Cause, diagnoseLive, formatCause, withLiveObjects } from '../schemas/diagnosis/diagnose.ts';
 import { type ContainerExit, exitBehind } from '../schemas/diagnosis/exit.ts';
+import { diagnoseSubject, type SubjectDiagnosis } from '../schemas/diagnosis/subject.ts';
+import { TRAFFIC_KIND } from '../schemas/diagnosis/traffic.ts';
 import { hasCode } from '../schemas/errors.ts';
 import { JETSTREAM_GROUP } from '../schemas/jetstream/group.ts';
 import { BUILT_IN, isSharedName } from '../schemas/kind-table.ts';
@@ -12,7 +14,7 @@ import type { Client } from './client.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { unlessAborted } from './signals.ts';
 
-export type CauseSource = Pick<Client, 'list' | 'logs' | 'clock'>;
+export type CauseSource = Pick<Client, 'list' | 'usage' | 'logs' | 'clock'>;
 
 export interface LastExit {
   readonly pod: string;
@@ -40,18 +42,60 @@ export async function explain(
 ): Promise<Explanation> {
   const pods = object.kind === 'Pod' && BUILT_IN.of(object) ? [object] : [];
   const causes = await diagnoseLive(object, async (kind, namespace) => {
-    if (kind === 'Secret' || signal.aborted) return undefined;
-    const name = isSharedName(kind) ? `${kind}.${JETSTREAM_GROUP}` : kind;
-    const list = await unlessAborted(client.list(name, { namespace, signal }), signal).catch((error) => {
-      if (!signal.aborted && !hasCode(error, 'FORBIDDEN', 'UNSUPPORTED')) throw error;
-    });
-    if (kind === 'Pod') for (const pod of list?.items ?? []) pods.push(pod);
-    return list?.items;
+    const items = await listOf(client, kind, namespace, signal);
+    if (kind === 'Pod') for (const pod of items ?? []) pods.push(pod);
+    return items;
   });
   const root = causes.at(-1);
   const pod = root?.kind === 'Pod' && pods.find(({ metadata }) => metadata.name === root.name);
   const found = pod && exitBehind(root, pod as Pod);
   return found ? { causes, exit: await readExit(client, pod, found) } : { causes };
+}
+
+/** Looks in these namespaces. Errors: `FORBIDDEN` for a user who may not read their pods and metrics. */
+export function explainSubject(
+  client: CauseSource,
+  subject: string,
+  namespaces: readonly string[],
+): Promise<SubjectDiagnosis> {
+  return withLiveObjects(
+    (objects) => diagnoseSubject(subject, namespaces, objects),
+    async (kind, namespace) => {
+      if (kind === TRAFFIC_KIND) return listTraffic(client, namespace);
+      if (kind === 'Pod') return (await client.list(kind, { namespace })).items;
+      return listOf(client, kind, namespace, new AbortController().signal);
+    },
+  );
+}
+
+/** The list of {@link TRAFFIC_KIND}. */
+export async function listTraffic(
+  client: Pick<Client, 'usage'>,
+  namespace: string,
+): Promise<readonly KubeObject[]> {
+  const { items } = await client.usage('pods', { namespace, traffic: true });
+  return items as readonly object[] as readonly KubeObject[];
+}
+
+async function listOf(
+  client: CauseSource,
+  kind: string,
+  namespace: string,
+  signal: AbortSignal,
+): Promise<readonly KubeObject[] | undefined> {
+  if (kind === 'Secret' || signal.aborted) return undefined;
+  const name = isSharedName(kind) ? `${kind}.${JETSTREAM_GROUP}` : kind;
+  const items =
+    kind === TRAFFIC_KIND
+      ? listTraffic(client, namespace)
+      : client.list(name, { namespace, signal }).then((list) => list.items);
+  return unlessAborted(items, signal).catch((error) => {
+    // A host of the previous release refuses the option that asks for traffic.
+    const isUnknown =
+      hasCode(error, 'FORBIDDEN', 'UNSUPPORTED') || (kind === TRAFFIC_KIND && hasCode(error, 'BAD_REQUEST'));
+    if (signal.aborted || isUnknown) return undefined;
+    throw error;
+  });
 }
 
 /** Never rejects. */

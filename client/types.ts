@@ -161,6 +161,8 @@ export interface UsageOptions {
   readonly name?: string;
   /** As in `-l`. */
   readonly labelSelector?: string;
+  /** Returns the NATS traffic of isolated pods in `nats`, instead of CPU and memory. */
+  readonly traffic?: boolean;
 }
 
 export interface WatchOptions extends ListOptions {

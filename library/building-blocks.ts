@@ -105,6 +105,7 @@ export const AGENT_OPTIONS = fields<agent.AgentOptions>({
   packetRules: withMethods('reconcile'),
   apiRelay: driver,
   natsRelay: driver,
+  scriptedTraffic: hidden,
   mountsTokens: boolean,
   secretsOnDisk: boolean,
   firewall: driver,

@@ -27,6 +27,7 @@ import {
   checkArgument,
   described,
   fields,
+  hidden,
   integer,
   mapOf,
   must,
@@ -151,6 +152,7 @@ const RUN = fields<SimulatedRun>({
   ignoresTerm: ofType('boolean'),
   termMs: atLeast(0),
   onTerm: ofType('function'),
+  traffic: hidden,
   termExitCode: ofType('number'),
   writableBytes: atLeast(0),
   usage: (value, path, findings) =>

@@ -49,7 +49,7 @@ export const HEADER_OPTIONS: Readonly<Record<string, readonly string[]>> = {
     'cursor',
   ],
   measure: ['volume'],
-  usage: SELECTORS,
+  usage: [...SELECTORS, 'traffic'],
   failures: ['cause', 'limit', 'continue'],
 };
 
@@ -105,6 +105,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   cause: TEXT,
   volume: TEXT,
   calls: FLAG,
+  traffic: FLAG,
   sendInitialEvents: FLAG,
   allowWatchBookmarks: must('true: bookmarks are the keep-alive of a watch', (value) => value === true),
   timeoutSeconds: WHOLE,

@@ -2,6 +2,7 @@
 // usage is in nanocores, as Kubernetes writes it: `1500000n`.
 import * as t from 'io-ts';
 import { meta } from './meta.ts';
+import type { PodTraffic } from './protocols/nats-traffic.ts';
 
 const ContainerUse = t.type(
   {
@@ -28,6 +29,22 @@ export const NodeUse = t.type(
   'NodeUse',
 );
 export type NodeUse = t.TypeOf<typeof NodeUse>;
+
+export const UsageRequest = t.partial(
+  {
+    traffic: meta(
+      t.array(t.string),
+      'Asks for the NATS traffic of the pods with these UIDs, instead of the usage.',
+    ),
+  },
+  'UsageRequest',
+);
+
+/** An agent's response to a request for traffic. It has only the pods that the node's proxy counts. */
+export interface NodeTraffic {
+  readonly at: number;
+  readonly pods: readonly { readonly uid: string; readonly nats?: PodTraffic }[];
+}
 
 const DiskCounters = t.type(
   { device: t.string, reads: t.number, writes: t.number, readBytes: t.number, writtenBytes: t.number },
@@ -112,7 +129,7 @@ const PodCounters = t.intersection(
   ],
   'PodCounters',
 );
-export type PodCounters = t.TypeOf<typeof PodCounters>;
+export type PodCounters = t.TypeOf<typeof PodCounters> & { readonly nats?: PodTraffic };
 
 /** A claim that the pod `uid` mounts as its volume `name`. */
 const ClaimCounters = t.intersection(
@@ -137,6 +154,7 @@ export const CountersRequest = t.partial(
       t.boolean,
       'Asks for the counters of cgroups, networks and probes, instead of CPU rates, log sizes and claims.',
     ),
+    traffic: meta(t.boolean, 'With `totals`, adds the NATS traffic of each pod, as `nats`.'),
   },
   'CountersRequest',
 );
@@ -150,7 +168,7 @@ export const NodeCounters = t.intersection(
   ],
   'NodeCounters',
 );
-export type NodeCounters = t.TypeOf<typeof NodeCounters>;
+export type NodeCounters = Omit<t.TypeOf<typeof NodeCounters>, 'pods'> & { pods: PodCounters[] };
 
 export const METRICS_VERSION = 'metrics.k8s.io/v1beta1';
 
@@ -178,6 +196,8 @@ export interface PodMetrics extends MetricsBase {
   readonly kind: 'PodMetrics';
   readonly apiVersion: typeof METRICS_VERSION;
   readonly containers: readonly { readonly name: string; readonly usage: UsedAmounts }[];
+  /** Only in the reply to a request with `traffic`, where `containers` is empty. */
+  readonly nats?: PodTraffic;
 }
 
 export interface NodeMetrics extends MetricsBase {

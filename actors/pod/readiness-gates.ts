@@ -5,6 +5,7 @@ import { findCondition } from '../../schemas/conditions.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { RESIZE_IN_PROGRESS, RESIZE_PENDING } from '../../schemas/pod/resize.ts';
+import { SUBSCRIBED } from '../../schemas/pod/subscribed-gate.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { Condition, ReportedStatus } from './reported-status.ts';
 import { awaitsOtherScheduler } from './scheduling-hold.ts';
@@ -18,6 +19,7 @@ export const NODE_CONDITIONS: readonly string[] = [
   'Ready',
   RESIZE_PENDING,
   RESIZE_IN_PROGRESS,
+  SUBSCRIBED,
 ];
 
 const SYSTEM_CONDITIONS: ReadonlySet<string> = new Set([
@@ -69,7 +71,7 @@ export function podReadyCondition(
   const { readinessGates = [] } = object.spec ?? {};
   if (ready?.status !== 'True' || readinessGates.length === 0) return ready;
   const sentences = readinessGates.flatMap(({ conditionType }) => {
-    const gate = findCondition(external, conditionType);
+    const gate = findCondition(conditionType === SUBSCRIBED ? reported?.conditions : external, conditionType);
     const name = `pod readiness gate "${conditionType}"`;
     if (!gate) return [`corresponding condition of ${name} does not exist.`];
     return gate.status === 'True' ? [] : [`the status of ${name} is not "True", but ${gate.status}`];

@@ -2,8 +2,10 @@
 
 import { keyOf } from '../../messaging/identity.ts';
 import { declaredActorGrant } from '../../schemas/access/actor-grant.ts';
-import { declaredGrant } from '../../schemas/access/nats-grant.ts';
+import { declaredGrant, ISOLATED_ANNOTATION } from '../../schemas/access/nats-grant.ts';
+import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { hasSubscribedGate } from '../../schemas/pod/subscribed-gate.ts';
 import { HAS_NATS_IDENTITY } from '../../schemas/protocols/nats-identity.ts';
 import { DEFAULT_ACCOUNT } from '../../schemas/service-account.ts';
 import { serviceAccountNameOf, splitAutomount } from '../access/service-account/automount.ts';
@@ -18,13 +20,30 @@ export function runRequestBody(scope: EffectScope<Pod>): object {
   return { pod: Object.assign({}, object, { spec: split.spec }), fence, automount: split.automount };
 }
 
+export function accountOf(
+  { metadata, spec }: Pod,
+  view: Pick<EffectScope<Pod>['view'], 'get'>,
+): KubeObject | undefined {
+  const { namespace = 'default' } = metadata;
+  return view.get(keyOf({ plural: 'serviceaccounts', namespace, name: serviceAccountNameOf(spec) }))?.record
+    .object;
+}
+
+export function declaresIdentity(account: KubeObject | undefined): boolean {
+  return Boolean(declaredGrant(account) ?? declaredActorGrant(account?.metadata.annotations));
+}
+
 /** Marks the agent's copy of a pod whose ServiceAccount may declare a NATS identity. */
-function withNatsIdentity(pod: Pod, { view, self: { namespace } }: EffectScope<Pod>): Pod {
-  const name = serviceAccountNameOf(pod.spec);
-  const account = view.get(keyOf({ plural: 'serviceaccounts', namespace, name }))?.record.object;
-  const declared = declaredGrant(account) ?? declaredActorGrant(account?.metadata.annotations);
-  if (account ? !declared : name === DEFAULT_ACCOUNT) return pod;
-  const annotations = { ...pod.metadata.annotations, [HAS_NATS_IDENTITY]: account ? 'true' : 'unknown' };
+function withNatsIdentity(pod: Pod, { view }: EffectScope<Pod>): Pod {
+  const account = accountOf(pod, view);
+  if (account ? !declaresIdentity(account) : serviceAccountNameOf(pod.spec) === DEFAULT_ACCOUNT) return pod;
+  const annotations: Record<string, string> = {
+    ...pod.metadata.annotations,
+    [HAS_NATS_IDENTITY]: account ? 'true' : 'unknown',
+  };
+  // A simulated node gets no credential that would tell it.
+  if (hasSubscribedGate(pod) && account?.metadata.annotations?.[ISOLATED_ANNOTATION] === 'false')
+    annotations[ISOLATED_ANNOTATION] = 'false';
   return { ...pod, metadata: { ...pod.metadata, annotations } };
 }
 

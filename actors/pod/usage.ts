@@ -1,40 +1,55 @@
 // The `usage` verb: the current resource usage of pods or nodes, in the format of the Kubernetes metrics API. It
 // queries the nodes with limited concurrency and one overall timeout. A node that does not reply is omitted, with a
-// warning.
+// warning. With the option `traffic`, it returns the NATS traffic of pods, which needs no interval to measure.
 
 import { decodeReply, encode, HEADER } from '../../messaging/envelope.ts';
+import { keyOf } from '../../messaging/identity.ts';
 import { inParallel } from '../../messaging/parallel.ts';
 import type { Headers } from '../../messaging/ports.ts';
+import { isConditionTrue } from '../../schemas/conditions.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { groupBy } from '../../schemas/group-by.ts';
 import type { Kind } from '../../schemas/kinds.ts';
-import { nodeKind } from '../../schemas/node.ts';
+import { type Node, nodeKind } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { podKind } from '../../schemas/pod/kind.ts';
+import { isTerminalPhase } from '../../schemas/pod/phase.ts';
+import { RECENT_MS } from '../../schemas/protocols/nats-traffic.ts';
 import { notFound } from '../../schemas/qualified-resource.ts';
 import { timestamp } from '../../schemas/time.ts';
 import {
   METRICS_VERSION,
   type MetricsList,
   type NodeMetrics,
+  type NodeTraffic,
   NodeUse,
   type PodMetrics,
   usedAmounts,
 } from '../../schemas/usage.ts';
 import { type ActorDefinition, parseListCriteria, selectEntries, type VerbHost } from '../resources/index.ts';
 import type { ObjectIn } from '../runtime/index.ts';
+import { accountOf, declaresIdentity } from './run-request.ts';
 
 interface Usage {
   readonly list: MetricsList;
   readonly warnings: readonly string[];
 }
 
-export const podUsage = usageVerb(podKind, usageOfPods);
-export const nodeUsage = usageVerb(nodeKind, usageOfNodes);
+/** Shorter than the time that a failed wait has for its diagnosis. */
+const TRAFFIC_TIMEOUT_MS = 1_500;
+
+export const podUsage = usageVerb(podKind, usageOfPods, trafficOfPods);
+export const nodeUsage = usageVerb(nodeKind, usageOfNodes, () => {
+  throw new TroupeError('BAD_REQUEST', 'only pods have the option "traffic"');
+});
+
+type Measure<T> = (host: VerbHost, objects: T[]) => Promise<Usage>;
 
 function usageVerb<Plural extends 'pods' | 'nodes'>(
   kind: Kind<Plural>,
-  measure: (host: VerbHost, objects: ObjectIn<Plural>[]) => Promise<Usage>,
+  measure: Measure<ObjectIn<Plural>>,
+  readTraffic: Measure<ObjectIn<Plural>>,
 ): ActorDefinition['usage'] {
   return async (host, id, options) => {
     await host.view.freshness.confirm();
@@ -42,7 +57,7 @@ function usageVerb<Plural extends 'pods' | 'nodes'>(
       .map(({ record }) => record.object)
       .filter(({ metadata }) => id.name === '' || metadata.name === id.name);
     if (id.name !== '' && objects.length === 0) throw notFound(id);
-    const { list, warnings } = await measure(host, objects);
+    const { list, warnings } = await (options.traffic ? readTraffic : measure)(host, objects);
     const headers: Headers = warnings.length > 0 ? { [HEADER.warning]: JSON.stringify(warnings) } : {};
     return { value: list, headers };
   };
@@ -51,7 +66,7 @@ function usageVerb<Plural extends 'pods' | 'nodes'>(
 /** The usage of the running pods. A pod that its node has not measured yet is omitted. */
 async function usageOfPods(host: VerbHost, pods: readonly Pod[]): Promise<Usage> {
   const running = pods.filter((pod) => pod.status?.phase === 'Running' && nodeOf(pod) !== undefined);
-  const { answers, warnings } = await queryNodes(host, new Set(running.map((pod) => nodeOf(pod)!)));
+  const { answers, warnings } = await usageByNode(host, new Set(running.map((pod) => nodeOf(pod)!)));
   const items: PodMetrics[] = [];
   for (const pod of running) {
     const use = answers.get(nodeOf(pod)!);
@@ -73,8 +88,41 @@ async function usageOfPods(host: VerbHost, pods: readonly Pod[]): Promise<Usage>
   };
 }
 
+/** Asks only the ready nodes of pods with a NATS identity. A pod that no proxy counts is omitted. */
+async function trafficOfPods(host: VerbHost, pods: readonly Pod[]): Promise<Usage> {
+  const isReady = (name: string) => {
+    const node = host.view.get(keyOf({ plural: 'nodes', namespace: '', name }))?.record.object as
+      | Node
+      | undefined;
+    return isConditionTrue(node?.status?.conditions, 'Ready');
+  };
+  const counted = pods.filter((pod) => {
+    const node = nodeOf(pod);
+    return (
+      node &&
+      !isTerminalPhase(pod.status?.phase) &&
+      declaresIdentity(accountOf(pod, host.view)) &&
+      isReady(node)
+    );
+  });
+  const byNode = groupBy(counted, (pod) => nodeOf(pod)!);
+  const { answers, warnings } = await queryNodes(host, new Set(byNode.keys()), {
+    timeoutMs: TRAFFIC_TIMEOUT_MS,
+    body: (node) => ({ traffic: byNode.get(node)!.map(({ metadata }) => metadata.uid) }),
+    is: (value): value is NodeTraffic => Array.isArray((value as NodeTraffic | undefined)?.pods),
+  });
+  const items = counted.flatMap((pod): PodMetrics[] => {
+    const answer = answers.get(nodeOf(pod)!);
+    const nats = answer?.pods.find(({ uid }) => uid === pod.metadata.uid)?.nats;
+    if (!answer || !nats) return [];
+    const common = commonMetricsFields(pod, { at: answer.at, windowMs: RECENT_MS });
+    return [{ kind: 'PodMetrics', apiVersion: METRICS_VERSION, ...common, containers: [], nats }];
+  });
+  return { list: { kind: 'PodMetricsList', apiVersion: METRICS_VERSION, metadata: {}, items }, warnings };
+}
+
 async function usageOfNodes(host: VerbHost, nodes: readonly KubeObject[]): Promise<Usage> {
-  const { answers, warnings } = await queryNodes(host, new Set(nodes.map(({ metadata }) => metadata.name)));
+  const { answers, warnings } = await usageByNode(host, new Set(nodes.map(({ metadata }) => metadata.name)));
   const items: NodeMetrics[] = [];
   for (const node of nodes) {
     const use = answers.get(node.metadata.name);
@@ -97,7 +145,7 @@ function nodeOf({ spec }: Pod): string | undefined {
   return spec?.nodeName;
 }
 
-function commonMetricsFields({ metadata }: KubeObject, { at, windowMs }: NodeUse) {
+function commonMetricsFields({ metadata }: KubeObject, { at, windowMs }: Pick<NodeUse, 'at' | 'windowMs'>) {
   const { name, namespace, labels, creationTimestamp } = metadata;
   return {
     metadata: { name, namespace, labels, creationTimestamp },
@@ -106,32 +154,44 @@ function commonMetricsFields({ metadata }: KubeObject, { at, windowMs }: NodeUse
   };
 }
 
-interface NodeUsageResults {
-  readonly answers: ReadonlyMap<string, NodeUse>;
+interface NodeQuery<Answer> {
+  /** All nodes share one deadline. A node that is not queried by then counts as not responding. */
+  readonly timeoutMs: number;
+  readonly body: (node: string) => object;
+  readonly is: (value: unknown) => value is Answer;
+}
+
+interface NodeAnswers<Answer> {
+  readonly answers: ReadonlyMap<string, Answer>;
   readonly warnings: readonly string[];
 }
 
-async function queryNodes(host: VerbHost, names: ReadonlySet<string>): Promise<NodeUsageResults> {
-  const { limits, world } = host;
-  const answers = new Map<string, NodeUse>();
+function usageByNode(host: VerbHost, names: ReadonlySet<string>): Promise<NodeAnswers<NodeUse>> {
+  return queryNodes(host, names, { timeoutMs: host.limits.usageTimeoutMs, body: () => ({}), is: NodeUse.is });
+}
+
+async function queryNodes<Answer>(
+  { limits, world: { bus, clock }, subjects }: VerbHost,
+  names: ReadonlySet<string>,
+  query: NodeQuery<Answer>,
+): Promise<NodeAnswers<Answer>> {
+  const answers = new Map<string, Answer>();
   const warnings: string[] = [];
-  const deadline = world.clock.monotonic() + limits.usageTimeoutMs;
+  const deadline = clock.monotonic() + query.timeoutMs;
+  const ask = async (node: string): Promise<Answer> => {
+    const timeoutMs = deadline - clock.monotonic();
+    if (timeoutMs <= 0) throw new TroupeError('TIMEOUT', 'the request timed out before the node was queried');
+    const reply = await bus.request(subjects.node(node, 'usage'), encode(query.body(node)), { timeoutMs });
+    const value = decodeReply(reply);
+    if (query.is(value)) return value;
+    throw new TroupeError('INTERNAL', 'its response is invalid');
+  };
   await inParallel([...names].sort(), limits.usageConcurrency, async (node) => {
     try {
-      answers.set(node, await queryNode(host, node, deadline));
+      answers.set(node, await ask(node));
     } catch (error) {
       warnings.push(`node "${node}" did not report its usage: ${(error as Error).message}`);
     }
   });
   return { answers, warnings: warnings.sort() };
-}
-
-/** All nodes share one deadline. A node that is not queried by then counts as not responding. */
-async function queryNode({ world, subjects }: VerbHost, node: string, deadline: number): Promise<NodeUse> {
-  const { bus, clock } = world;
-  const timeoutMs = deadline - clock.monotonic();
-  if (timeoutMs <= 0) throw new TroupeError('TIMEOUT', 'the request timed out before the node was queried');
-  const value = decodeReply(await bus.request(subjects.node(node, 'usage'), encode({}), { timeoutMs }));
-  if (NodeUse.is(value)) return value;
-  throw new TroupeError('INTERNAL', 'its response is invalid');
 }

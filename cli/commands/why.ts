@@ -1,6 +1,6 @@
 // `troupe why`: names the root cause of an object's problem. For a user's actor it also names what that waits for, and
 // for a pod it explains the placement, with each node's filter result and score. For a Service it lists the moves of
-// its load balancer IP. Current Warnings that the cause does not cover are shown too.
+// its load balancer IP. Current Warnings that the cause does not cover are shown too. It also takes a NATS subject.
 
 import { exitLines, explain } from '../../client/causes.ts';
 import { type ActorFinding, diagnoseActor } from '../../client/diagnosis.ts';
@@ -20,6 +20,7 @@ import { UsageError } from '../errors.ts';
 import { documentText, parseOutputFormat } from '../print/output.ts';
 import { alignRows, oneLine } from '../print/table.ts';
 import { parseSelections } from '../resources.ts';
+import { formatSubject, reportSubject, subjectIn } from '../why-subject.ts';
 
 interface WhyOptions {
   readonly output?: string;
@@ -29,7 +30,7 @@ export const command: CommandDefinition<WhyOptions> = {
   takesDirectory: true,
   declare(command) {
     command
-      .argument('<object...>', 'KIND/NAME, or the name of a pod')
+      .argument('<object...>', 'KIND/NAME, the name of a pod, or subject/SUBJECT')
       .usage('KIND/NAME [options]')
       .option('-o, --output <format>', 'output format: json or yaml')
       .addHelpText(
@@ -43,6 +44,9 @@ export const command: CommandDefinition<WhyOptions> = {
           '  # Why is this pod pending, or why is it on its node?',
           '  troupe why pod/web',
           '',
+          '  # Which pods serve this NATS subject, or why does none?',
+          '  troupe why subject/prices.get',
+          '',
           '  # What does this actor wait for?',
           '  troupe why order/o1',
         ].join('\n'),
@@ -53,11 +57,18 @@ export const command: CommandDefinition<WhyOptions> = {
     const words = args.length === 1 && !args[0]!.includes('/') ? ['pod', args[0]!] : args;
     const client = await session.client();
     const isPod = /^pods?(\/|$)/.test(words[0]!);
-    const [selection, ...more] = parseSelections(
-      words,
-      'why',
-      isPod ? undefined : await client.kinds.refresh(),
-    );
+    const kinds = isPod ? undefined : await client.kinds.refresh();
+    // A user's kind can be named Subject, and keeps that name.
+    const subject = kinds?.preferred.some(({ kind }) => kind === 'Subject') ? undefined : subjectIn(words);
+    if (subject !== undefined) {
+      const namespaces = { given: session.globals.namespace, current: session.namespace };
+      const report = await reportSubject(client, subject, namespaces);
+      session.io.stdout.write(
+        output ? documentText({ kind: 'Diagnosis', ...report }, output) : formatSubject(report, formatCauses),
+      );
+      return 0;
+    }
+    const [selection, ...more] = parseSelections(words, 'why', kinds);
     if (selection?.names.length !== 1 || more.length > 0)
       throw new UsageError('exactly one object is required', 'why');
     const { kind, names } = selection;

@@ -1,8 +1,10 @@
 // Builds the rows of `troupe top` in kubectl's units: millicores, mebibytes, and percent of a node's allocatable
-// resources.
+// resources. The columns of NATS traffic follow if any row has some.
 import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import type { WorkCounts } from '../../schemas/protocols/nats-traffic.ts';
 import { bytesOf, cpuMillis } from '../../schemas/quantity.ts';
+import { TRAFFIC_FIGURES } from '../../schemas/traffic-figures.ts';
 import type { MetricsList, NodeMetrics, PodMetrics, UsedAmounts } from '../../schemas/usage.ts';
 import { Table } from '../print/table.ts';
 
@@ -17,6 +19,8 @@ export interface TopRow {
   /** Percentage of the node's allocatable amount, or `<unknown>`. */
   readonly cpuShare: string;
   readonly memoryShare: string;
+  /** The last minute of each pod that a proxy counts. */
+  readonly traffic?: readonly WorkCounts[];
 }
 
 export interface TopTableOptions {
@@ -33,26 +37,37 @@ export function podRows(
   perContainer: boolean,
   sortBy?: SortBy,
 ): TopRow[] {
-  const rows = items.flatMap(({ metadata, containers }) => {
-    const { name, namespace = '' } = metadata;
-    const row = (container: string, amounts: readonly UsedAmounts[]): TopRow => ({
-      name,
-      namespace,
-      container,
-      ...sumOf(amounts),
-      cpuShare: '',
-      memoryShare: '',
-    });
-    if (!perContainer)
-      return [
-        row(
-          '',
-          containers.map(({ usage }) => usage),
-        ),
-      ];
-    return containers.map((one) => row(one.name, [one.usage]));
-  });
+  const rows = items.flatMap((pod) =>
+    perContainer
+      ? pod.containers.map((one) => ({ ...rowOf(pod, [{ containers: [one] }]), container: one.name }))
+      : [rowOf(pod, [pod])],
+  );
   return sorted(rows, sortBy);
+}
+
+export function workloadRows(
+  groups: readonly { readonly workload: KubeObject; readonly pods: readonly PodMetrics[] }[],
+  sortBy?: SortBy,
+): TopRow[] {
+  return sorted(
+    groups.map(({ workload, pods }) => rowOf(workload, pods)),
+    sortBy,
+  );
+}
+
+function rowOf(
+  { metadata: { name, namespace = '' } }: KubeObject | PodMetrics,
+  pods: readonly Pick<PodMetrics, 'containers' | 'nats'>[],
+): TopRow {
+  return {
+    name,
+    namespace,
+    container: '',
+    ...sumOf(pods.flatMap(({ containers }) => containers.map(({ usage }) => usage))),
+    cpuShare: '',
+    memoryShare: '',
+    traffic: pods.flatMap(({ nats }) => nats?.recent ?? []),
+  };
 }
 
 export function nodeRows(
@@ -77,7 +92,7 @@ export function nodeRows(
   return [...sorted(rows, sortBy), ...unmeasured.map(unknownRow)];
 }
 
-export function topTable(kind: 'pods' | 'nodes', rows: readonly TopRow[], options: TopTableOptions): string {
+export function topTable(kind: string, rows: readonly TopRow[], options: TopTableOptions): string {
   const known = (row: TopRow, text: string) => (row.cpuShare === UNKNOWN ? UNKNOWN : text);
   const name = {
     header: options.containers && kind === 'pods' ? 'POD' : 'NAME',
@@ -88,6 +103,12 @@ export function topTable(kind: 'pods' | 'nodes', rows: readonly TopRow[], option
     header: 'MEMORY(bytes)',
     cell: cellOf((row) => known(row, `${Math.floor(row.memoryBytes / MEBIBYTE)}Mi`)),
   };
+  const traffic = (rows.some((row) => row.traffic?.length) ? TRAFFIC_FIGURES : []).map(
+    ({ title, of }, index) => ({
+      header: `${title.toUpperCase()}${index === 0 ? '(1m)' : ''}`,
+      cell: cellOf((row) => of(row.traffic ?? []) ?? '-'),
+    }),
+  );
   const columns =
     kind === 'nodes'
       ? [
@@ -99,7 +120,7 @@ export function topTable(kind: 'pods' | 'nodes', rows: readonly TopRow[], option
         ]
       : options.containers
         ? [name, { header: 'NAME', cell: cellOf(({ container }) => container) }, cpu, memory]
-        : [name, cpu, memory];
+        : [name, cpu, memory, ...traffic];
   const { withNamespace, noHeaders } = options;
   return new Table({ columns, withNamespace, noHeaders }).rows(rows.map(objectOf), 0);
 }

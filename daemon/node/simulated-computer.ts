@@ -60,13 +60,17 @@ export function simulatedComputer(options: ComputerOptions): SimulatedComputer {
 export function driversOf(
   { runtime, files, volumes, recreatesVolumes }: SimulatedComputer,
   clock: Clock,
-): Pick<AgentOptions, 'runtime' | 'files' | 'volumes' | 'storage' | 'prober' | 'onPodCIDR'> {
+): Pick<
+  AgentOptions,
+  'runtime' | 'files' | 'volumes' | 'storage' | 'prober' | 'onPodCIDR' | 'scriptedTraffic'
+> {
   return {
     runtime,
     files,
     volumes,
     storage: new MemoryStorage(volumes, { recreatesVolumes, now: () => clock.now() }),
     prober: runtime.prober,
+    scriptedTraffic: () => runtime.trafficBy(LABEL.podUid),
     onPodCIDR: (cidr) => runtime.usePodCIDR(cidr),
   };
 }

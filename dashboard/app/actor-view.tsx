@@ -15,7 +15,7 @@ import { apiUrl } from './api.ts';
 import { HandlerCards } from './handler-cards.tsx';
 import { ProblemNotice } from './notices.tsx';
 import { canRepair, isUsersActor, partyIn, usePage } from './page.ts';
-import { Containers } from './pod-parts.tsx';
+import { Containers, Traffic } from './pod-parts.tsx';
 import { useQuery } from './query.ts';
 import { RepairBar } from './repairs.tsx';
 
@@ -56,6 +56,7 @@ function SelectedActor({ object }: { readonly object: string }): VNode {
         <section class="card scroll">
           <Containers actor={actor} />
         </section>
+        {isPresent && <Traffic actor={actor} />}
         <ActorTabs actor={actor} summary={summary} />
       </div>
     );

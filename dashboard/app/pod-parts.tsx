@@ -1,7 +1,9 @@
-// A pod's containers and their logs.
+// A pod's containers, its work in NATS and its logs.
 import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import type { WorkCounts } from '../../schemas/protocols/nats-traffic.ts';
 import { bytesOf, cpuMillis } from '../../schemas/quantity.ts';
+import { TRAFFIC_FIGURES } from '../../schemas/traffic-figures.ts';
 import type { PodMetrics } from '../../schemas/usage.ts';
 import { type Actor, POLL_MS } from './actor.ts';
 import { apiUrl } from './api.ts';
@@ -68,6 +70,53 @@ export function Containers({
         })}
       </tbody>
     </table>
+  );
+}
+
+/** Only a pod that its node's proxy counts has this card. */
+export function Traffic({ actor: { key } }: { readonly actor: Actor }): VNode | null {
+  const { data } = useQuery<Pick<PodMetrics, 'nats'>>(apiUrl('traffic', { key }), {
+    pollIntervalMs: 2 * POLL_MS,
+  });
+  if (!data?.nats) return null;
+  const { connections, recent, subscriptions, consumers } = data.nats;
+  const row = (name: string, note: string, counts: Partial<WorkCounts>) => (
+    <tr key={`${name} ${note}`}>
+      <td>
+        <strong>{name}</strong> <span class="muted">{note}</span>
+      </td>
+      {TRAFFIC_FIGURES.map(({ title, of }) => (
+        <td key={title}>{of([counts]) ?? '–'}</td>
+      ))}
+    </tr>
+  );
+  const noteOf = (text: string, isOpen: boolean) => (isOpen ? text : `${text}, closed`);
+  return (
+    <section class="card scroll">
+      <table class="traffic" aria-label="NATS traffic">
+        <thead>
+          <tr>
+            <th>NATS, last minute</th>
+            {TRAFFIC_FIGURES.map(({ title }) => (
+              <th key={title}>{title}</th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {row('Total', `${connections} connection${connections === 1 ? '' : 's'}`, recent)}
+          {subscriptions.map(({ subject, queue, isOpen, recent }) =>
+            row(
+              subject,
+              noteOf(queue === undefined ? 'subscription' : `queue group ${queue}`, isOpen),
+              recent,
+            ),
+          )}
+          {consumers.map(({ stream, consumer, isOpen, recent }) =>
+            row(`${stream}/${consumer}`, noteOf('consumer', isOpen), recent),
+          )}
+        </tbody>
+      </table>
+    </section>
   );
 }
 

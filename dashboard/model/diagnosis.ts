@@ -1,6 +1,8 @@
 // Gives the unhealthy items of the map their root causes.
 import { type ClusterObjects, diagnose, indexObjects, isFailure } from '../../schemas/diagnosis/diagnose.ts';
+import { trafficProblem, workProblem } from '../../schemas/diagnosis/traffic.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
 import type { Item } from './protocol.ts';
 import { isUnhealthy } from './states.ts';
 import { MAX_REASON } from './summary.ts';
@@ -10,9 +12,16 @@ export const MAX_DIAGNOSED = 200;
 
 /** These kinds can have a problem that their own status does not show. */
 const ALWAYS_DIAGNOSED = /^(services|ingresses|horizontalpodautoscalers)\./;
+const WORKLOADS = /^(deployments|statefulsets|daemonsets|jobs)\./;
 
 export function needsDiagnosis(item: Item): boolean {
   return isUnhealthy(item) || ALWAYS_DIAGNOSED.test(item.key);
+}
+
+/** Whether an item that looks healthy is a pod that fails its work in NATS, or the workload of one. */
+export function failsItsWork({ key }: Item, object: KubeObject, objects: ClusterObjects): boolean {
+  if (key.startsWith('pods.')) return trafficProblem(object as Pod, objects) !== undefined;
+  return WORKLOADS.test(key) && workProblem(object, objects) !== undefined;
 }
 
 /** Unhealthy items come first, and among them the owners, since the page lists those as the problems. */
@@ -27,7 +36,7 @@ export function withRootCause(item: Item, object: KubeObject, objects: ClusterOb
   const chain = diagnose(object, objects);
   if (!isFailure(chain)) return item;
   // A Service whose pods fail would only repeat their problem.
-  if (chain.length > 1 && !isUnhealthy(item)) return item;
+  if (chain.length > 1 && !isUnhealthy(item) && ALWAYS_DIAGNOSED.test(item.key)) return item;
   const root = chain.at(-1)!;
   // The end of the line can be cut, so the cause comes before the name of its object.
   const where = ` (${root.kind} ${root.namespace ? `${root.namespace}/` : ''}${root.name})`;

@@ -343,6 +343,11 @@ class ClusterSource implements Source {
     return (items[0] as PodMetrics | undefined)?.containers ?? [];
   }
 
+  async traffic(key: string): Promise<Pick<PodMetrics, 'nats'>> {
+    const { items } = await this.#client.usage('pods', { name: podPath(key), traffic: true });
+    return { nats: (items[0] as PodMetrics | undefined)?.nats };
+  }
+
   async logs(key: string, container: string | undefined, previous: boolean): Promise<string> {
     const parts: Uint8Array[] = [];
     for await (const part of this.#client.logs(podPath(key), { ...LOG_LIMITS, container, previous }))

@@ -1,5 +1,7 @@
 // Reads the kinds that a diagnosis needs and the map does not show, such as Events and NetworkPolicies.
+import { listTraffic } from '../../client/causes.ts';
 import type { Client } from '../../client/index.ts';
+import { TRAFFIC_KIND } from '../../schemas/diagnosis/traffic.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 
 const MAX_OBJECTS = 1_000;
@@ -14,6 +16,7 @@ export async function listForDiagnosis(
   namespace: string,
 ): Promise<readonly KubeObject[] | undefined> {
   if (NEVER_READ.includes(kind)) return undefined;
+  if (kind === TRAFFIC_KIND) return listTraffic(client, namespace).catch(() => undefined);
   const list = (fieldSelector?: string) =>
     client.list(kind, { namespace, fieldSelector, limit: MAX_OBJECTS }).catch(() => undefined);
   if (kind === 'Event')

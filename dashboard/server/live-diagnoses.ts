@@ -5,7 +5,7 @@ import { BUILT_IN } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { withRecentCrash } from '../model/containers.ts';
-import { byUrgency, MAX_DIAGNOSED, needsDiagnosis, withRootCause } from '../model/diagnosis.ts';
+import { byUrgency, failsItsWork, MAX_DIAGNOSED, needsDiagnosis, withRootCause } from '../model/diagnosis.ts';
 import type { Item } from '../model/protocol.ts';
 
 interface Entry {
@@ -36,7 +36,7 @@ export class LiveDiagnoses {
     const before = this.#entries.get(item.key);
     const isSame = before && before.item !== before.shown && before.item.health === item.health;
     const shown =
-      isSame && needsDiagnosis(item)
+      isSame && (needsDiagnosis(item) || before.shown.cause !== item.cause)
         ? { ...item, health: before.shown.health, reason: before.shown.reason, cause: before.shown.cause }
         : withRecentCrash(item, object as Pod, this.#now());
     this.#entries.set(item.key, { item, object, shown });
@@ -81,12 +81,16 @@ export class LiveDiagnoses {
   }
 
   #diagnose(objects: ClusterObjects): [Entry, Item][] {
-    return [...this.#entries.values()]
-      .filter(({ item, shown }) => needsDiagnosis(item) || shown !== item)
+    const entries = [...this.#entries.values()];
+    const suspects = new Set(
+      entries.filter(({ item, object }) => needsDiagnosis(item) || failsItsWork(item, object, objects)),
+    );
+    return entries
+      .filter((entry) => suspects.has(entry) || entry.shown !== entry.item)
       .sort((left, right) => byUrgency(left.item, right.item))
       .map((entry, index) => {
         const { item, object, shown } = entry;
-        if (!needsDiagnosis(item)) return [entry, withRecentCrash(item, object as Pod, this.#now())];
+        if (!suspects.has(entry)) return [entry, withRecentCrash(item, object as Pod, this.#now())];
         return [entry, index < MAX_DIAGNOSED ? withRootCause(item, object, objects) : shown];
       });
   }

@@ -51,6 +51,7 @@ export interface Source {
   failures?(namespace: string): Promise<FailureReport>;
   allEvents?(namespace: string, isWarningsOnly: boolean): Promise<EventList>;
   usage?(key: string): Promise<PodMetrics['containers']>;
+  traffic?(key: string): Promise<Pick<PodMetrics, 'nats'>>;
   operations?(namespace: string): Promise<OperationRow[]>;
   /** The cause of a dead letter that is addressed to a user's actor, if there is one. */
   deadLetter?(key: string): Promise<{ readonly cause?: FailureCause }>;

@@ -1,6 +1,7 @@
 // Simulated images: which names exist, how long a pull takes and how their containers behave. Names are parsed as in a
 // real runtime. An undescribed image exists and runs forever, unless its name contains `nosuch`.
 import type { ContainerConfig, Image, RuntimeErrorKind } from '../../actors/node/ports/runtime.ts';
+import type { PodTraffic } from '../../schemas/protocols/nats-traffic.ts';
 import type { SimulatedProgram } from './runtime-program.ts';
 
 /** The behaviour of a started container. By default it runs forever and exits with 143 on the stop signal. */
@@ -25,6 +26,8 @@ export interface SimulatedRun {
   readonly writableBytes?: number;
   /** What it uses, or a function of the clock's time in epoch milliseconds. Default: 1m of CPU and 1Mi of memory. */
   readonly usage?: SimulatedUsage | ((nowMs: number) => SimulatedUsage);
+  /** @internal What a proxy has counted for its pod, which needs a NATS identity. */
+  readonly traffic?: (nowMs: number, startedAt: number) => PodTraffic;
   /** Lines written to the log on start. */
   readonly log?: readonly string[];
   /** Files written on start, as content by container path. Files outside a volume are discarded. */

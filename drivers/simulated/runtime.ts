@@ -23,6 +23,7 @@ import type {
 import { asSimulated } from '../../messaging/bytes.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
+import type { PodTraffic } from '../../schemas/protocols/nats-traffic.ts';
 import { preciseTimestamp } from '../../schemas/time.ts';
 import { simulatedProber } from './prober.ts';
 import type { SimulatedContainer } from './runtime-container.ts';
@@ -269,6 +270,16 @@ export class SimulatedRuntime implements Runtime {
         .containers({ ...filter, state: 'running' })
         .map((container) => statsOf(container, this.#clock.now())),
     );
+  }
+
+  /** @internal The scripted NATS traffic of the running containers, by their value of this label. */
+  trafficBy(label: string): Map<string, PodTraffic> {
+    const all = new Map<string, PodTraffic>();
+    for (const container of this.#state.containers({ state: 'running' })) {
+      const traffic = container.definition.run.traffic?.(this.#clock.now(), container.startedAt);
+      if (traffic) all.set(container.status().labels[label]!, traffic);
+    }
+    return all;
   }
 
   imageStatus(image: string): ReturnType<Runtime['imageStatus']> {

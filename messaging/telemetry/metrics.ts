@@ -78,18 +78,27 @@ export class Histogram {
   }
 
   samples(name: string, labels: Labels = {}): Sample[] {
-    let count = 0;
-    const buckets = this.counts.map((own, index) => {
-      count += own;
-      const le = String(this.bounds[index] ?? '+Inf');
-      return { metricName: `troupe_${name}_bucket`, labels: { ...labels, le }, value: count };
-    });
-    return [
-      ...buckets,
-      { metricName: `troupe_${name}_sum`, labels, value: this.sum },
-      { metricName: `troupe_${name}_count`, labels, value: count },
-    ];
+    return histogramSamples(name, labels, { bounds: this.bounds, counts: this.counts, sum: this.sum });
   }
+}
+
+/** `counts` are not cumulative, and there is one more than there are `bounds`. */
+export function histogramSamples(
+  name: string,
+  labels: Labels,
+  { bounds, counts, sum }: { bounds: readonly number[]; counts: readonly number[]; sum: number },
+): Sample[] {
+  let count = 0;
+  const buckets = counts.map((own, index) => {
+    count += own;
+    const le = String(bounds[index] ?? '+Inf');
+    return { metricName: `troupe_${name}_bucket`, labels: { ...labels, le }, value: count };
+  });
+  return [
+    ...buckets,
+    { metricName: `troupe_${name}_sum`, labels, value: sum },
+    { metricName: `troupe_${name}_count`, labels, value: count },
+  ];
 }
 
 /** Request counts and latency of an API. Callers pass only verbs from a fixed list. */

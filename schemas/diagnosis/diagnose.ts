@@ -62,22 +62,30 @@ export function indexObjects(all: Iterable<KubeObject>, kinds?: readonly string[
   };
 }
 
-/** Like `diagnose`, with each list read once, when it is first needed. */
-export async function diagnoseLive(
-  object: KubeObject,
+/** Applies rules, such as `diagnose`, with each list read once, when it is first needed. */
+export async function withLiveObjects<Result>(
+  rules: (objects: ClusterObjects) => Result,
   read: (kind: string, namespace: string) => Promise<readonly KubeObject[] | undefined>,
-): Promise<Cause[]> {
+): Promise<Result> {
   const lists = new Map<string, readonly KubeObject[] | undefined>();
   for (;;) {
     const unread = new Map<string, readonly [kind: string, namespace: string]>();
-    const chain = diagnose(object, {
+    const result = rules({
       list(kind, namespace) {
         const key = `${kind} ${namespace}`;
         if (!lists.has(key)) unread.set(key, [kind, namespace]);
         return lists.get(key);
       },
     });
-    if (unread.size === 0) return chain;
+    if (unread.size === 0) return result;
     await Promise.all([...unread].map(async ([key, what]) => lists.set(key, await read(...what))));
   }
+}
+
+/** Like `diagnose`, on lists that `read` fetches. */
+export function diagnoseLive(
+  object: KubeObject,
+  read: Parameters<typeof withLiveObjects>[1],
+): Promise<Cause[]> {
+  return withLiveObjects((objects) => diagnose(object, objects), read);
 }

@@ -1,8 +1,9 @@
-// Why a pod is not ready: its scheduling, its node, its volumes, or one of its containers. Pure.
+// What is wrong with a pod: its scheduling, its node, its volumes, one of its containers, or its work in NATS. Pure.
 import { lastSeen } from '../columns/events.ts';
 import { HEARTBEAT_LATE } from '../node.ts';
 import type { Container } from '../pod/container.ts';
 import type { Pod } from '../pod/kind.ts';
+import { NOT_SUBSCRIBED, SUBSCRIBED } from '../pod/subscribed-gate.ts';
 import { claimNameOf } from '../pod/volume-claims.ts';
 import type { VolumeClaim } from '../volume/claim.ts';
 import {
@@ -19,6 +20,7 @@ import {
 } from './cause.ts';
 import { type ContainerStatus, currentExit } from './exit.ts';
 import { lostVolume } from './lost-volume.ts';
+import { refusalProblem, trafficProblem } from './traffic.ts';
 
 const SETUP_EVENTS = ['FailedMount', 'FailedAttachVolume', 'FailedCreatePodSandBox'];
 const IMAGE_REASONS = ['ErrImagePull', 'ImagePullBackOff', 'ErrImageNeverPull', 'InvalidImageName'];
@@ -44,9 +46,13 @@ export const podRule: Rule<Pod> = (pod, objects) => {
   }
   if (node && phase !== 'Failed' && conditionOf(node, HEARTBEAT_LATE))
     return { ...failure('NodeLate', `its node ${nodeName} is late`), suspects: [node] };
-  if (conditionOf(pod, 'Ready')) return undefined;
+  if (conditionOf(pod, 'Ready')) return trafficProblem(pod, objects);
   if (!nodeName) return schedulingProblem(pod, objects);
-  return containerProblem(pod, objects) ?? setupProblem(pod, objects) ?? readinessProblem(pod);
+  const problem = containerProblem(pod, objects) ?? setupProblem(pod, objects);
+  if (!problem) return trafficProblem(pod, objects) ?? gateProblem(pod) ?? readinessProblem(pod);
+  // A refusal can end a program, or keep it from becoming ready.
+  const refusal = refusalProblem(pod, objects);
+  return refusal ? { ...problem, message: `${problem.message}; in NATS, ${refusal.message}` } : problem;
 };
 
 function claimsOf(pod: Pod, objects: ClusterObjects): VolumeClaim[] {
@@ -164,6 +170,12 @@ function setupProblem(pod: Pod, objects: ClusterObjects): Finding | undefined {
   }
   const event = eventAbout(pod, SETUP_EVENTS, objects);
   return event && { ...failure(event.reason!, event.message), suspects: lostClaimsOf(pod, objects) };
+}
+
+function gateProblem(pod: Pod): Problem | undefined {
+  const { reason, message = '' } = conditionOf(pod, SUBSCRIBED, 'False') ?? {};
+  if (reason === NOT_SUBSCRIBED) return conditionOf(pod, 'ContainersReady') && waiting(reason, message);
+  return reason ? failure(reason, message, 'spec.readinessGates') : undefined;
 }
 
 function readinessProblem(pod: Pod): Finding {

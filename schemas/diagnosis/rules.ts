@@ -37,6 +37,7 @@ import {
   unknownPortText,
 } from './requests.ts';
 import { autoscalerRule, jetStreamRule, scalingProblem } from './scaling.ts';
+import { workProblem } from './traffic.ts';
 
 /** The kinds in which the children of a custom resource are sought. */
 const CHILD_KINDS = ['Deployment', 'StatefulSet', 'DaemonSet', 'Job', 'Pod', 'PersistentVolumeClaim'];
@@ -66,7 +67,8 @@ function workload(object: KubeObject, counts: Counts, objects: ClusterObjects): 
   const children = childrenOf(object, [object.kind === 'Deployment' ? 'ReplicaSet' : 'Pod'], objects);
   const isSurging =
     object.kind === 'Deployment' && !object.spec?.paused && Number(object.status?.replicas) > desired;
-  if (ready >= desired && updated >= desired && !isSurging) return scalingProblem(object, objects);
+  if (ready >= desired && updated >= desired && !isSurging)
+    return workProblem(object, objects) ?? scalingProblem(object, objects);
   const isShort = object.kind !== 'Deployment' && children.length < desired;
   const refused = isShort && refusedCreation(object, objects);
   if (refused) return refused;
@@ -117,7 +119,7 @@ const job: Rule<Kinds['jobs']> = (object, objects) => {
   if (conditionOf(object, 'Complete') || object.spec?.suspend) return undefined;
   const [failed, suspects] = [conditionOf(object, 'Failed'), childrenOf(object, ['Pod'], objects)];
   if (failed) return { ...failure(failed.reason ?? 'Failed', failed.message), suspects };
-  if (object.status?.ready) return undefined;
+  if (object.status?.ready) return workProblem(object, objects);
   const refused = !object.status?.active && refusedCreation(object, objects);
   return refused || waiting('NotRunning', 'it has no running pod', suspects);
 };

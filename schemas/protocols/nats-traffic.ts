@@ -1,7 +1,9 @@
 // What a node's proxy has counted of one pod's NATS traffic. Times are epoch milliseconds. No payload is kept.
 
 /** The upper bounds of the buckets of a reply's time. One more bucket has the slower replies. */
-export const LATENCY_BOUNDS_MS: readonly number[] = [1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 10_000];
+export const LATENCY_BOUNDS_MS: readonly number[] = [
+  1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 10_000,
+];
 /** `recent` covers about this long. */
 export const RECENT_MS = 60_000;
 /** A request that has no reply after this long is unanswered. */
@@ -78,7 +80,7 @@ export type PodTraffic = Counted<WorkCounts> & {
   readonly since: number;
   readonly connections: number;
   /** Set while a pod that had a connection, or was refused one, has none. */
-  readonly lost?: { readonly at: number; readonly reason: string };
+  readonly lost?: { readonly at: number; readonly by: 'pod' | 'server' | 'node'; readonly reason: string };
   /** One for each subject and queue, outside the pod's inbox. */
   readonly subscriptions: readonly SubscriptionTraffic[];
   /** One for each JetStream consumer that the pod has pulled from, or that has delivered to it. */

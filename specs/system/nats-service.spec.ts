@@ -20,7 +20,7 @@ jest.setTimeout(240_000);
 const GUIDE = readFileSync('docs/guides/nats-service.md', 'utf8');
 const blocks = (language: string) =>
   [...GUIDE.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'gms'))].map(([, text]) => text!);
-const [IMPORT, RUN, ROLL_OUT, CRASH, SCALE, CLEAN_UP, ...OTHERS] = blocks('sh');
+const [IMPORT, RUN, SEE, ROLL_OUT, CRASH, SCALE, CLEAN_UP, ...OTHERS] = blocks('sh');
 
 let cluster: RealCluster;
 let directory: string;
@@ -135,6 +135,13 @@ test('the service runs with its identity, from an imported image', async () => {
   const output = await shell(RUN!);
   expect(output.match(/^prices 1\.0\.0$/gm)).toHaveLength(2);
   expect(output).toContain('tea costs 3 euros');
+});
+
+test('top and why show the work of the service', async () => {
+  const output = await shell(SEE!);
+  expect(output).toMatch(/^prices +\d+m +\d+Mi +1 +0 +<\S+s +<\S+s +0 +0$/m);
+  expect(output).toContain('2 pods serve "prices.get".');
+  expect(output).toContain('Deployment default/prices has no problem.');
 });
 
 test('a rollout loses no request', async () => {

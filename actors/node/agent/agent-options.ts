@@ -3,6 +3,7 @@
 
 import type { World } from '../../../messaging/ports.ts';
 import type { Taint } from '../../../schemas/pod/affinity.ts';
+import type { PodTraffic } from '../../../schemas/protocols/nats-traffic.ts';
 import type { AnnouncedAddresses } from '../ports/announced-addresses.ts';
 import type { Cgroups, ComputerLevels, DiskUsage, Files } from '../ports/computer.ts';
 import type { DnsSockets } from '../ports/dns-sockets.ts';
@@ -86,6 +87,8 @@ export interface AgentOptions {
   readonly apiRelay?: ApiRelay;
   /** Relays pods' connections to NATS. By default, pods get no NATS identity. */
   readonly natsRelay?: NatsRelay;
+  /** @internal The NATS traffic of a simulated node's pods, by UID. */
+  readonly scriptedTraffic?: () => ReadonlyMap<string, PodTraffic>;
   /**
    * If true, the agent mounts ServiceAccount tokens. By default nothing is automounted, and projected tokens are
    * placeholders.

@@ -314,6 +314,7 @@ class RunningAgent implements ManagedAgent {
       random,
       machineUse,
       meter,
+      traffic: async () => this.options.natsRelay?.traffic?.() ?? this.options.scriptedTraffic?.(),
       telemetry,
       pressure,
     });

@@ -2,12 +2,13 @@
 // the local storage and node pressure monitors.
 import type { Bus, Random } from '../../../messaging/ports.ts';
 import type { Family } from '../../../messaging/telemetry/metrics.ts';
-import type { CountersRequest, NodeCounters, NodeUse } from '../../../schemas/usage.ts';
+import type { CountersRequest, NodeCounters, NodeTraffic, NodeUse } from '../../../schemas/usage.ts';
 import type { PodMeter } from '../ports/metrics.ts';
 import { EvictionManager, type PressureOptions } from './eviction/eviction-manager.ts';
 import { LogRotationTracker, LogRotator } from './logs/log-rotation.ts';
 import { LogStreams } from './logs/logs.ts';
 import { TotalsReader } from './metrics/totals.ts';
+import { readTraffic, type TrafficSource } from './metrics/traffic.ts';
 import type { PodWorkers } from './pod/pod-workers.ts';
 import { EphemeralStorageMonitor } from './resources/ephemeral-storage.ts';
 import { type ComputerUse, UsageSampler } from './resources/usage.ts';
@@ -21,6 +22,7 @@ import type { AgentTelemetry } from './telemetry.ts';
 export interface AgentSubsystems {
   readonly streams: NodeStreams;
   readonly usage: () => Promise<NodeUse>;
+  readonly traffic: (uids: readonly string[]) => Promise<NodeTraffic>;
   readonly counters: (request: CountersRequest) => Promise<NodeCounters>;
   /** The agent's own metrics, and those of claims. */
   readonly agentFamilies: () => Promise<Family[]>;
@@ -34,6 +36,7 @@ export interface SubsystemOptions {
   readonly random: Random;
   readonly machineUse: (() => Promise<ComputerUse | undefined>) | undefined;
   readonly meter: PodMeter | undefined;
+  readonly traffic: TrafficSource;
   readonly telemetry: AgentTelemetry;
   /** Undefined if the computer's available resources are not measured. */
   readonly pressure: Omit<PressureOptions, 'node' | 'podWorkers'> | undefined;
@@ -48,6 +51,7 @@ export function startSubsystems(options: SubsystemOptions): AgentSubsystems {
     random,
     machineUse = async () => undefined,
     meter,
+    traffic,
     telemetry,
     pressure,
   } = options;
@@ -58,14 +62,25 @@ export function startSubsystems(options: SubsystemOptions): AgentSubsystems {
   const sampler = new UsageSampler(scope, podWorkers, machineUse);
   const totals = new TotalsReader({ node: scope, podWorkers, meter, machineUse });
   const claims = new ClaimStats(scope, podWorkers);
+  const withTraffic = async (counters: NodeCounters): Promise<NodeCounters> => {
+    const uids = counters.pods.map(({ uid }) => uid);
+    // A proxy that does not respond must not hide CPU and memory.
+    const counted = await readTraffic(traffic, uids).catch((error: unknown) => {
+      scope.trace.log('warn', "failed to read pods' NATS traffic", { error: String(error) });
+      return [];
+    });
+    const pods = counters.pods.map((pod) => ({ ...pod, ...counted.find(({ uid }) => uid === pod.uid) }));
+    return { ...counters, pods };
+  };
   void new LogRotator(scope, podWorkers, rotations).run();
   void new EphemeralStorageMonitor(scope, podWorkers).run();
   if (pressure) void new EvictionManager({ node: scope, podWorkers: podWorkers, ...pressure }).run();
   return {
     streams: new NodeStreams({ node: scope, podWorkers, acceptor, logs }),
     usage: () => sampler.now(),
+    traffic: async (uids) => ({ pods: await readTraffic(traffic, uids), at: clock.now() }),
     counters: async (request) => {
-      if (request.totals) return totals.read();
+      if (request.totals) return request.traffic ? withTraffic(await totals.read()) : totals.read();
       const [counters, mounted] = await Promise.all([sampler.counters(), claims.counters()]);
       return { ...counters, claims: mounted };
     },

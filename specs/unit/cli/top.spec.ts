@@ -120,7 +120,7 @@ test('reports when there are no pods or no metrics yet', async () => {
 
 test.each([
   ['top', "missing required argument 'kind'"],
-  ['top services', 'unknown command "services": only pods and nodes have usage'],
+  ['top services', 'unknown command "services": only pods, workloads and nodes have usage'],
   ['top pods --sort-by=name', '--sort-by accepts only cpu or memory'],
   ['top pods web -l app=web', 'only one of NAME or --selector can be provided'],
   ['top pods nope', 'Error from server (NotFound): pods "nope" not found'],

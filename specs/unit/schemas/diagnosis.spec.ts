@@ -70,7 +70,7 @@ afterAll(() => cluster.close());
 
 async function chainOf(kind: string, name: string, on = cluster) {
   const read = async (listed: string, namespace: string) =>
-    listed === 'Secret' ? undefined : (await on.list(listed, { namespace })).items;
+    ['Secret', 'PodMetrics'].includes(listed) ? undefined : (await on.list(listed, { namespace })).items;
   return diagnoseLive(await on.get(kind, name), read);
 }
 

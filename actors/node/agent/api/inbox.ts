@@ -9,7 +9,13 @@ import { decodeOrThrow } from '../../../../schemas/or-throw.ts';
 import { LogFilesRequest } from '../../../../schemas/protocols/log-files.ts';
 import { type OfferAnswer, TokenKey } from '../../../../schemas/protocols/node.ts';
 import { RateRequest } from '../../../../schemas/service/request-rate.ts';
-import { CountersRequest, type NodeCounters, type NodeUse } from '../../../../schemas/usage.ts';
+import {
+  CountersRequest,
+  type NodeCounters,
+  type NodeTraffic,
+  type NodeUse,
+  UsageRequest,
+} from '../../../../schemas/usage.ts';
 import { readLogFiles } from '../logs/log-files.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
 import type { NodeScope } from '../scope.ts';
@@ -28,6 +34,7 @@ export interface InboxOptions {
   /** Handles the streaming verbs and sends their replies. */
   readonly streams: NodeStreams;
   readonly usage: () => Promise<NodeUse>;
+  readonly traffic: (uids: readonly string[]) => Promise<NodeTraffic>;
   readonly counters: (request: CountersRequest) => Promise<NodeCounters>;
   readonly networking: { requestsPerSecond(service: string): number };
   readonly agentFamilies: () => Promise<Family[]>;
@@ -89,8 +96,10 @@ async function perform(options: InboxOptions, verb: string, message: Message): P
       const counts = [...(options.podTokens ?? [])].map((tokens) => tokens.replaceUnlessSignedBy(keyId));
       return { stale: counts.reduce((sum, count) => sum + count, 0) };
     }
-    case 'usage':
-      return options.usage();
+    case 'usage': {
+      const { traffic } = decodeOrThrow(UsageRequest, body ?? {}, 'a request for usage');
+      return traffic ? options.traffic(traffic) : options.usage();
+    }
     case 'requests': {
       const { service } = decodeOrThrow(RateRequest, body, 'a request for the rate of requests');
       return { perSecond: options.networking.requestsPerSecond(service) };

@@ -1,5 +1,6 @@
 // Presents a node's counters as kubelet does: in the Summary API, and as resource, probe and cAdvisor metrics. The
 // node's metrics port and the API's proxy both serve these. A pod's usage is the sum of its running containers.
+
 import { render } from '../../../../messaging/telemetry/exposition.ts';
 import { type Family, type Labels, METRICS_TYPE } from '../../../../messaging/telemetry/metrics.ts';
 import type { Node } from '../../../../schemas/node.ts';
@@ -15,6 +16,7 @@ import type {
   ProbeCount,
   UsageCounters,
 } from '../../../../schemas/usage.ts';
+import { trafficFamilies } from './traffic-families.ts';
 
 export interface StatisticsSource {
   readonly node: Node;
@@ -28,7 +30,7 @@ type Endpoint = (source: StatisticsSource) => Promise<{ type: string; parts: Ite
 export const STATISTICS: Readonly<Record<string, Endpoint>> = {
   'metrics/cadvisor': metricsEndpoint(cadvisorFamilies),
   'metrics/probes': metricsEndpoint(probeFamilies),
-  'metrics/resource': metricsEndpoint(resourceFamilies),
+  'metrics/resource': metricsEndpoint(resourceFamilies, { traffic: true }),
   'stats/summary': async ({ node, counters }) => ({
     type: 'application/json',
     parts: [JSON.stringify(summaryOf(node, await counters({})))],
@@ -99,13 +101,16 @@ const NETWORK: readonly Metric<InterfaceCounters>[] = [
 
 const PROBES: Metric<ProbeCount> = ['probe_total', 'Probes of a container, by result.', (one) => one.count];
 
-function metricsEndpoint(familiesOf: (counters: NodeCounters, node: Node) => Family[]): Endpoint {
+function metricsEndpoint(
+  familiesOf: (counters: NodeCounters, node: Node) => Family[],
+  request: CountersRequest = {},
+): Endpoint {
   function* renderEach(all: readonly Family[]): Iterable<string> {
     for (const family of all) yield render([family]);
   }
   return async ({ node, counters }) => ({
     type: METRICS_TYPE,
-    parts: renderEach(familiesOf(await counters({ totals: true }), node)),
+    parts: renderEach(familiesOf(await counters({ totals: true, ...request }), node)),
   });
 }
 
@@ -166,6 +171,7 @@ function resourceFamilies(counters: NodeCounters): Family[] {
       counters.pods.map((pod) => [podLabels(pod), usageOf(pod)]),
     ),
     ...families('node', [CPU, MEMORY], [[{}, counters]]),
+    ...trafficFamilies(counters.pods),
   ];
 }
 

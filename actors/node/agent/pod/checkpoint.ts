@@ -37,6 +37,8 @@ export interface PodCheckpoint {
   readonly stopBy?: number;
   /** The last probe and hook results by container name, so that a restarted agent need not wait for new ones. */
   readonly health?: Readonly<Record<string, ProbeResults>>;
+  /** The IDs of the containers that were running when the pod subscribed in NATS, if it has that readiness gate. */
+  readonly subscribedRuns?: string;
   /** The last run of each container that may have started. It is stored before the start. */
   readonly started?: Readonly<Record<string, StartedRun | undefined>>;
   /** By container name. They are stored when the pod ends, and before a stop of the node removes the containers. */

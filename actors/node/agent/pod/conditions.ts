@@ -2,6 +2,7 @@
 // here. Pure: transition times come from the previous status or from `now`.
 import { findCondition } from '../../../../schemas/conditions.ts';
 import type { ContainerStatus, PodCondition, PodStatus } from '../../../../schemas/pod/pod-status.ts';
+import { SUBSCRIBED } from '../../../../schemas/pod/subscribed-gate.ts';
 import { timestamp } from '../../../../schemas/time.ts';
 
 export type Phase = NonNullable<PodStatus['phase']>;
@@ -13,7 +14,7 @@ export interface PodContainerStatuses {
   readonly main: readonly ContainerStatus[];
 }
 
-interface ConditionValue {
+export interface ConditionValue {
   readonly status: 'True' | 'False';
   readonly reason?: string;
   readonly message?: string;
@@ -29,7 +30,7 @@ export const hasRun = (status: ContainerStatus) =>
   status.state?.running !== undefined || lastTermination(status)?.startedAt !== undefined;
 
 export function podConditionsOf(
-  { before, now }: { before: PodStatus | undefined; now: number },
+  { before, now, subscribed }: { before: PodStatus | undefined; now: number; subscribed?: ConditionValue },
   phase: Phase,
   statuses: PodContainerStatuses,
   hasSandbox: boolean,
@@ -45,6 +46,7 @@ export function podConditionsOf(
     condition('Initialized', initializedCondition(phase, statuses)),
     condition('Ready', ready),
     condition('ContainersReady', ready),
+    ...(subscribed ? [condition(SUBSCRIBED, subscribed)] : []),
   ];
 }
 

@@ -18,6 +18,7 @@ import { type ShutdownGroup, shutdownGroupOf } from './node-shutdown.ts';
 import { PodReporter } from './reports.ts';
 import { isStoredRun, type LostRuns, NO_SANDBOX, type RuntimePodState } from './runtime-state.ts';
 import { shutdownStatusOf } from './status.ts';
+import { SubscribedGates } from './subscribed-gates.ts';
 import { PodWorker } from './worker.ts';
 
 interface Entry {
@@ -45,6 +46,7 @@ export class PodWorkers {
   /** Called after every change of a pod, and when it is forgotten. */
   onChange: (worker: PodWorker) => void = () => {};
   private readonly node: NodeScope;
+  private readonly gates: SubscribedGates;
   private readonly client: AgentClient;
   /** The pods that have not ended, and that this node believes to be assigned to it. */
   private readonly active = new Set<PodWorker>();
@@ -63,6 +65,7 @@ export class PodWorkers {
 
   constructor(node: NodeScope, client: AgentClient, reservations: Reservations) {
     this.node = node;
+    this.gates = new SubscribedGates(node);
     this.client = client;
     this.reservations = reservations;
   }
@@ -315,6 +318,7 @@ export class PodWorkers {
     const worker: PodWorker = new PodWorker(node, checkpoint, {
       changed: (settled) => {
         reporter.changed(settled);
+        this.gates.update(worker);
         this.onChange(worker);
       },
       released: () => this.reservations.release(uid),

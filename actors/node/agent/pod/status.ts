@@ -12,6 +12,7 @@ import type { State } from '../../../machines/index.ts';
 import type { ContainerContext } from '../container/run.ts';
 import { containerStatusOf, isBeingReplaced } from '../container/status.ts';
 import {
+  type ConditionValue,
   disruptionCondition,
   hasRun,
   lastTermination,
@@ -30,6 +31,8 @@ export interface PodView {
   /** The spec with which a container runs. It differs from the pod's during a resize. */
   readonly runSpecOf?: (name: string) => Container | undefined;
   readonly resize?: readonly ResizeCondition[];
+  /** Set if the pod has the readiness gate for NATS subscriptions. */
+  readonly subscribed?: ConditionValue;
   readonly startedAt: number;
   readonly hostIP: string;
   readonly now: number;

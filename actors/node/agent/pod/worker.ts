@@ -32,6 +32,7 @@ import {
 import { logFolderOf, sandboxConfig } from './sandbox.ts';
 import type { PodScope } from './scope.ts';
 import { podStatusOf } from './status.ts';
+import { subscribedGateOf } from './subscribed-gates.ts';
 import { type ContainerOwner, PodUnits } from './units.ts';
 import { createPodVolumes, mountsFor } from './volumes.ts';
 
@@ -341,6 +342,7 @@ export class PodWorker implements ContainerOwner, PodScope {
       containers: this.units.states(),
       runSpecOf: (name) => this.unit(name)?.runSpec,
       resize: this.resizer?.conditions,
+      subscribed: subscribedGateOf(this),
       startedAt: checkpoint.startedAt,
       hostIP: node.hostIP,
       now,

@@ -1,0 +1,193 @@
+// What is wrong with a pod's work in NATS, by the counters of its node's proxy. Pure.
+import { declaredGrant, GRANT_ANNOTATIONS, type NatsGrant } from '../access/nats-grant.ts';
+import { humanDuration } from '../columns/age.ts';
+import type { KubeObject } from '../object.ts';
+import type { Pod } from '../pod/kind.ts';
+import { isStoreStream, isSubscribed } from '../pod/subscribed-gate.ts';
+import {
+  type ConsumerTraffic,
+  type PodTraffic,
+  RECENT_MS,
+  type SubscriptionTraffic,
+  type TrafficRefusal,
+} from '../protocols/nats-traffic.ts';
+import type { PodMetrics } from '../usage.ts';
+import {
+  type ClusterObjects,
+  childrenOf,
+  conditionOf,
+  type Finding,
+  failure,
+  lookUp,
+  neighbors,
+  type Problem,
+  waiting,
+} from './cause.ts';
+import { allows, neededGrant } from './missing-grant.ts';
+
+/** The kind whose list has the traffic of pods. */
+export const TRAFFIC_KIND = 'PodMetrics';
+
+/** Longer than any client's default wait before it reconnects, as after a renewal. */
+const LOST_AFTER_MS = 10_000;
+/** Fewer failures in a minute are no evidence. */
+const MIN_FAILURES = 5;
+/** A service is mended once it has succeeded, and has not failed for this long. */
+const MENDED_AFTER_MS = 5_000;
+/** A longer subject would push the advice out of the message. */
+const MAX_SHOWN = 200;
+
+/** A pod's traffic, and the time of the reading on its node's clock. */
+interface Reading {
+  readonly traffic: PodTraffic;
+  readonly at: number;
+}
+
+export function readingOf({ metadata }: KubeObject, objects: ClusterObjects): Reading | undefined {
+  const { object } = lookUp(TRAFFIC_KIND, metadata.namespace ?? '', metadata.name, objects);
+  const metrics = object as PodMetrics | undefined;
+  return metrics?.nats && { traffic: metrics.nats, at: Date.parse(metrics.timestamp) };
+}
+
+/** A pod chooses its subjects, so they are always quoted. */
+export function quoted(text: string): string {
+  return JSON.stringify(text.length > MAX_SHOWN ? `${text.slice(0, MAX_SHOWN)}…` : text);
+}
+
+export function trafficProblem(pod: Pod, objects: ClusterObjects): Problem | undefined {
+  const reading = readingOf(pod, objects);
+  if (!reading) return undefined;
+  const { subscriptions, consumers } = reading.traffic;
+  const problems = [
+    refusalProblem(pod, objects),
+    lostConnection(pod, reading),
+    ...subscriptions.map((one) => failingService(one, reading.at)),
+    ...consumers.map(failingWorker),
+  ];
+  return problems.find(Boolean);
+}
+
+/** Why a workload whose pods are all ready may still fail its work. */
+export function workProblem(workload: KubeObject, objects: ClusterObjects): Finding | undefined {
+  if (!neighbors(workload, TRAFFIC_KIND, objects)?.length) return undefined;
+  const owners = workload.kind === 'Deployment' ? childrenOf(workload, ['ReplicaSet'], objects) : [workload];
+  const pods = owners
+    .flatMap((owner) => childrenOf(owner, ['Pod'], objects) as Pod[])
+    .filter((pod) => conditionOf(pod, 'Ready') && !pod.metadata.deletionTimestamp);
+  const failing = pods.filter((pod) => trafficProblem(pod, objects));
+  if (failing.length === 0) return undefined;
+  const verb = failing.length === 1 ? 'has' : 'have';
+  return waiting(
+    'PodProblem',
+    `${failing.length} of ${pods.length} ready pods ${verb} a problem in NATS`,
+    failing,
+  );
+}
+
+export function accountOf({ metadata, spec }: Pod, objects: ClusterObjects) {
+  const name = spec?.serviceAccountName || 'default';
+  const { object } = lookUp('ServiceAccount', metadata.namespace ?? '', name, objects);
+  return { name, grant: declaredGrant(object) };
+}
+
+/** The newest refusal that still holds. */
+export function refusalProblem(pod: Pod, objects: ClusterObjects): Problem | undefined {
+  const reading = readingOf(pod, objects);
+  if (!reading?.traffic.refusals.length) return undefined;
+  const { name, grant } = accountOf(pod, objects);
+  const refusal = reading.traffic.refusals.findLast((one) => stillHolds(one, pod, reading, grant));
+  return refusal && failure('SubjectRefused', refusalText(refusal, name, grant));
+}
+
+function stillHolds(
+  { operation, subject, at, isCurrent }: TrafficRefusal,
+  pod: Pod,
+  { traffic, at: now }: Reading,
+  grant: NatsGrant | undefined,
+): boolean {
+  if (operation === 'subscribe') {
+    if (traffic.subscriptions.some((one) => one.isOpen && one.subject === subject)) return false;
+    // nats.js forgets a refused subscription, and does not repeat it on its next connection.
+    return isCurrent || (at >= lastStartOf(pod) && !isSubscribed(traffic));
+  }
+  if (!isCurrent || (operation === 'publish' && allows(grant, operation, subject))) return false;
+  // A program that is not ready may still wait for what was refused.
+  return now - at < RECENT_MS || !conditionOf(pod, 'Ready');
+}
+
+export function refusalText(
+  { operation, subject }: TrafficRefusal,
+  account: string,
+  grant: NatsGrant | undefined,
+): string {
+  const shown = quoted(subject);
+  if (operation === 'header') return `it may not send the header ${shown}`;
+  const needed = neededGrant(operation === 'subscribe' ? operation : 'publish', subject);
+  const advice = needed
+    ? `add ${quoted(needed.value)} to the annotation ${GRANT_ANNOTATIONS[needed.part]} of ServiceAccount "${account}"`
+    : adviceWithoutGrant(subject);
+  if (operation === 'publish') return `it may not publish to ${shown}: ${advice}`;
+  if (operation !== 'subscribe') return `it may not use ${shown} as a ${operation} subject: ${advice}`;
+  return allows(grant, operation, subject)
+    ? `it may subscribe to ${shown} now, but has not tried again: restart the pod`
+    : `it may not subscribe to ${shown}: ${advice}`;
+}
+
+function adviceWithoutGrant(subject: string): string {
+  if (subject.startsWith('_INBOX')) return "give its client the inbox prefix in the pod's NATS_INBOX_PREFIX";
+  if (subject.startsWith('$JS.API.DIRECT.GET.')) return 'set allow_direct: false on the stream or bucket';
+  if (/^\$JS\.API\.STREAM\.(CREATE|UPDATE)\./.test(subject))
+    return 'no pod may create or change a stream, so declare a NatsStream or a NatsBucket';
+  return 'no annotation allows that';
+}
+
+/** When the newest run of any container started. */
+function lastStartOf({ status }: Pod): number {
+  const starts = (status?.containerStatuses ?? []).map(
+    ({ state, lastState }) => (state?.running ?? state?.terminated ?? lastState?.terminated)?.startedAt,
+  );
+  return Math.max(0, ...starts.map((start) => Date.parse(start ?? '') || 0));
+}
+
+function lostConnection(pod: Pod, { traffic, at }: Reading): Problem | undefined {
+  const { lost, subscriptions, consumers } = traffic;
+  if (!lost || at - lost.at < LOST_AFTER_MS || lost.at < lastStartOf(pod)) return undefined;
+  // A program that only sends may connect when it has something to send.
+  const hasServed = subscriptions.length > 0 || consumers.some(({ stream }) => !isStoreStream(stream));
+  if (lost.by === 'pod' && !hasServed) return undefined;
+  const text = `it has had no connection to NATS for ${humanDuration(at - lost.at)}: ${lost.reason}`;
+  return failure('ConnectionLost', text);
+}
+
+function failingService(subscription: SubscriptionTraffic, now: number): Problem | undefined {
+  const { subject, queue, replies, recent, succeededAt = 0, failedAt = 0 } = subscription;
+  // A subscriber that only listens to the requests of others never replies.
+  const unanswered = queue === undefined && replies === 0 ? 0 : recent.unanswered;
+  const failed = recent.errors + unanswered;
+  const ended = recent.replies + unanswered;
+  if (failed < MIN_FAILURES || failed <= ended / 2) return undefined;
+  if (succeededAt > failedAt && now - failedAt >= MENDED_AFTER_MS) return undefined;
+  const how = [recent.errors > 0 && 'an error', unanswered > 0 && 'no reply'].filter(Boolean).join(' or ');
+  const text = `${failed} of ${ended} requests on ${quoted(subject)} got ${how} in the last minute`;
+  return failure('RequestsFailing', text);
+}
+
+function failingWorker({
+  stream,
+  consumer,
+  recent,
+  acks,
+  redeliveries,
+}: ConsumerTraffic): Problem | undefined {
+  const isFailing =
+    Math.max(recent.redeliveries, recent.naks + recent.terms) >= MIN_FAILURES ||
+    // With a long ack_wait, a minute has few redeliveries.
+    (acks === 0 && redeliveries >= 2 && recent.redeliveries > 0);
+  if (recent.acks > 0 || !isFailing) return undefined;
+  const counts = `${recent.redeliveries} redeliveries, ${recent.naks} naks, ${recent.terms} terms`;
+  const deliveries = `${recent.deliveries} deliveries from ${quoted(`${stream}/${consumer}`)}`;
+  return failure(
+    'NothingAcknowledged',
+    `it has acknowledged none of ${deliveries} in the last minute (${counts})`,
+  );
+}
