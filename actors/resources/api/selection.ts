@@ -88,7 +88,7 @@ function* requiredSets(
   for (const { key, operator, values } of labels?.requirements ?? []) {
     if (operator !== '=' && operator !== '==' && operator !== 'in') continue;
     const index = indexOf(plural, 'labels', labelTerms);
-    yield [...new Set(values)].map((value) => index.get(view, `${key}=${value}`));
+    yield values.map((value) => index.get(view, `${key}=${value}`));
   }
   for (const { field, equal, value } of fields) {
     if (!equal) continue;
