@@ -1,4 +1,6 @@
 // The program's client: sends the input messages, repeats requests that a fault has failed, and follows the driver.
+
+import type { AckAddress } from '../../messaging/nats/frames.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import { refuse } from '../../schemas/options.ts';
 import { consumerOf } from './deliveries.ts';
@@ -8,7 +10,7 @@ import { type Entry, RUN_LIMITS } from './journal.ts';
 import { isSystemSubject, sent } from './operations.ts';
 import type { NatsTestMessage } from './options.ts';
 import type { Place } from './places.ts';
-import { type AckAddress, headerOf, headOf, type Message, statusOf } from './protocol.ts';
+import { headerOf, headOf, type Message, statusOf } from './protocol.ts';
 import type { NatsRun } from './run.ts';
 
 export interface Request {

@@ -2,9 +2,11 @@
 //
 // The server puts a message on the same redelivery queue for a negative acknowledgement as for an expired `ack_wait`.
 // So the test sends one, and consumers keep the configuration that the program gave them.
+
+import type { AckAddress } from '../../messaging/nats/frames.ts';
 import { parseDuration } from '../../schemas/time.ts';
 import { RUN_LIMITS } from './journal.ts';
-import { type AckAddress, jsonOf, payloadOf } from './protocol.ts';
+import { jsonOf, payloadOf } from './protocol.ts';
 import type { Link } from './real/proxy.ts';
 import type { TestServer } from './real/server.ts';
 import { NANOS_PER_MS } from './resources.ts';

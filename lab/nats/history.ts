@@ -1,7 +1,8 @@
 // Remembers how often each JetStream message was delivered in a run, and how the program answered.
+
+import type { AckAddress } from '../../messaging/nats/frames.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import { type Journal, RUN_LIMITS } from './journal.ts';
-import type { AckAddress } from './protocol.ts';
 import type { Store } from './store.ts';
 
 export interface MessageHistory {

@@ -1,7 +1,9 @@
 // Says what a message on a program's connection means, in the user's subjects and values.
+
+import { type AckAddress, ackAddressOf } from '../../messaging/nats/frames.ts';
 import type { Verb } from './faults.ts';
 import { type Place, placeOf } from './places.ts';
-import { type AckAddress, ackAddressOf, headerOf, jsonOf, type Message, statusOf } from './protocol.ts';
+import { headerOf, jsonOf, type Message, statusOf } from './protocol.ts';
 import type { HttpCall } from './real/http-stand-in.ts';
 import type { Values } from './values.ts';
 

@@ -1,5 +1,6 @@
 // Decodes the frames of a NATS client connection as text, and encodes frames.
-import { FrameReader, ProtocolError, type Frame as RawFrame } from '../../messaging/nats/frames.ts';
+import { FrameReader, type Frame as RawFrame } from '../../messaging/nats/frames.ts';
+import { ProtocolError } from '../../messaging/nats/scanner.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
 /** Exceeds the server's default, so that a client gets the server's own error for a message that is too large. */
@@ -28,11 +29,10 @@ export interface Frame {
  * Its errors: `BAD_REQUEST`, after which it is unusable.
  */
 export function frameReader(): (chunk: Buffer) => Frame[] {
-  const reader = new FrameReader();
-  reader.maxPayloadBytes = MAX_PAYLOAD_BYTES;
+  const reader = new FrameReader(MAX_PAYLOAD_BYTES);
   return (chunk) => {
     try {
-      return Array.from(reader.read(chunk), decode);
+      return reader.read(chunk).map(decode);
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       throw new TroupeError('BAD_REQUEST', `invalid NATS protocol: ${error.problem}`);
@@ -90,19 +90,4 @@ export function jsonOf<T>(data: Buffer | string): T | undefined {
 export function payloadOf(value: unknown = ''): Buffer {
   if (ArrayBuffer.isView(value)) return Buffer.from(value as Uint8Array);
   return Buffer.from(typeof value === 'string' ? value : JSON.stringify(value));
-}
-
-export interface AckAddress {
-  readonly stream: string;
-  readonly consumer: string;
-  readonly deliveries: number;
-  readonly sequence: number;
-}
-
-/** Reads the reply subject of a JetStream delivery. Its longer form starts with a domain and an account. */
-export function ackAddressOf(subject: string | undefined): AckAddress | undefined {
-  const tokens = subject?.startsWith('$JS.ACK.') ? subject.split('.') : [];
-  if (tokens.length < 9) return undefined;
-  const [stream, consumer, deliveries, sequence] = tokens.slice(tokens.length === 9 ? 2 : 4);
-  return { stream: stream!, consumer: consumer!, deliveries: Number(deliveries), sequence: Number(sequence) };
 }

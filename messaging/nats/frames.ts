@@ -1,10 +1,5 @@
-// Splits one direction of a NATS connection into operations. It accepts only what the server reads in the same way.
-
-/** The line of a CONNECT or an INFO is the longest. */
-export const MAX_LINE_BYTES = 65_536;
-/** For each operation with a payload, the number of its fields without a reply subject. */
-const FIELDS: Readonly<Record<string, number>> = { PUB: 2, HPUB: 3, MSG: 3, HMSG: 4 };
-const CRLF = 0x0d0a;
+// Collects whole operations from one direction of a NATS connection, and reads the protocol's own formats.
+import { type Operation, Scanner } from './scanner.ts';
 
 export interface Frame {
   /** In upper case. */
@@ -24,96 +19,67 @@ export interface FramedMessage {
   readonly body: Buffer;
 }
 
-/** Its message is what a server would send in `-ERR` before it closes the connection. */
-export class ProtocolError extends Error {
-  /** What exactly is wrong. */
-  readonly problem: string;
-
-  constructor(message: string, problem: string = message) {
-    super(message);
-    this.problem = problem;
-  }
-}
+const CRLF = Buffer.from('\r\n');
 
 export class FrameReader {
-  maxPayloadBytes = 0;
-  /** `buffer` holds the unread bytes from `start` to `end`. Frames refer to earlier ones, so those never change. */
-  private buffer: Buffer = Buffer.alloc(0);
-  private start = 0;
-  private end = 0;
+  /** With the number of bytes that the scanner has passed once it has checked the end of the frame. */
+  private readonly frames: { frame: Frame; end: number }[] = [];
+  private visitedBytes = 0;
+  private passedBytes = 0;
+  private readonly scanner = new Scanner({
+    needs: () => Infinity,
+    visit: (operation) => {
+      const frame = frameOf(operation);
+      this.visitedBytes += frame.bytes.length;
+      this.frames.push({ frame, end: this.visitedBytes });
+      return true;
+    },
+    write: (bytes) => (this.passedBytes += bytes.length),
+  });
 
-  get unreadBytes(): number {
-    return this.end - this.start;
+  constructor(maxPayloadBytes = 0) {
+    this.scanner.maxPayloadBytes = maxPayloadBytes;
   }
 
-  /** Yields the operations that this chunk completes. Errors: a `ProtocolError`. */
-  *read(chunk: Buffer): Generator<Frame> {
-    this.append(chunk);
-    for (let frame = this.next(); frame; frame = this.next()) {
-      this.start += frame.bytes.length;
-      yield frame;
-    }
-    // Otherwise an idle connection would keep the buffer of its last large message.
-    if (this.start > this.unreadBytes) {
-      this.buffer = Buffer.from(this.buffer.subarray(this.start, this.end));
-      [this.start, this.end] = [0, this.buffer.length];
-    }
-  }
-
-  private append(chunk: Buffer): void {
-    const unread = this.buffer.subarray(this.start, this.end);
-    if (this.end + chunk.length <= this.buffer.length) this.end += chunk.copy(this.buffer, this.end);
-    else {
-      [this.start, this.end] = [0, unread.length + chunk.length];
-      this.buffer = unread.length === 0 ? chunk : Buffer.concat([unread, chunk], this.end + unread.length);
-    }
-  }
-
-  private next(): Frame | undefined {
-    const unread = this.buffer.subarray(this.start, this.end);
-    const lineBytes = unread.indexOf(0x0a) + 1;
-    if ((lineBytes || unread.length) > MAX_LINE_BYTES)
-      throw new ProtocolError('Maximum Control Line Exceeded', `a line exceeds ${MAX_LINE_BYTES} bytes`);
-    if (lineBytes === 0) return undefined;
-    const line = /^([-+a-z]+)([ \t][^\r]*)?\r\n$/i.exec(unread.toString('latin1', 0, lineBytes));
-    if (!line)
-      throw new ProtocolError(
-        'Unknown Protocol Operation',
-        'a line must start with an operation and end with CRLF',
-      );
-    const operation = line[1]!.toUpperCase();
-    const args: string[] = line[2]?.match(/[^ \t]+/g) ?? [];
-    const count = FIELDS[operation];
-    if (count === undefined) return { operation, args, bytes: unread.subarray(0, lineBytes) };
-    const hasReply = args.length === count + 1;
-    const sizes = args.slice(operation.startsWith('H') ? -2 : -1);
-    if ((!hasReply && args.length !== count) || !sizes.every((size) => /^\d{1,9}$/.test(size)))
-      throw new ProtocolError('Parser Error', `wrong arguments of ${operation}`);
-    const size = Number(sizes.at(-1));
-    const bodyStart = lineBytes + Number(sizes.at(-2) ?? 0);
-    const bodyEnd = lineBytes + size;
-    if (size > this.maxPayloadBytes)
-      throw new ProtocolError('Maximum Payload Violation', `a payload exceeds ${this.maxPayloadBytes} bytes`);
-    if (bodyStart > bodyEnd)
-      throw new ProtocolError('Parser Error', 'the headers are larger than their message');
-    if (unread.length < bodyEnd + 2) return undefined;
-    if (unread.readUInt16BE(bodyEnd) !== CRLF)
-      throw new ProtocolError('Parser Error', 'a payload does not have its declared size');
-    const message = {
-      subject: args[0]!,
-      reply: hasReply ? args.at(-1 - sizes.length) : undefined,
-      headers: unread.toString('latin1', lineBytes, bodyStart),
-      body: unread.subarray(bodyStart, bodyEnd),
-    };
-    return { operation, args, bytes: unread.subarray(0, bodyEnd + 2), message };
+  /** The operations that this chunk completes. Errors: a `ProtocolError`. */
+  read(chunk: Buffer): Frame[] {
+    this.scanner.scan(chunk);
+    const complete = this.frames.findLastIndex(({ end }) => end <= this.passedBytes) + 1;
+    return this.frames.splice(0, complete).map(({ frame }) => frame);
   }
 }
 
-/** The options of a CONNECT or an INFO. Throws if they are not JSON. */
-export function optionsOf({ operation, bytes }: Frame): Record<string, unknown> {
-  return { ...JSON.parse(bytes.toString('utf8', operation.length)) };
+function frameOf(operation: Operation): Frame {
+  const line = operation.line();
+  const [, ...args] = line.toString('latin1').match(/[^ \t\r\n]+/g)!;
+  if (!operation.hasPayload) return { operation: operation.name, args, bytes: line };
+  const headers = operation.headers();
+  const body = operation.body();
+  const bytes = Buffer.concat([line, Buffer.from(headers, 'latin1'), body, CRLF]);
+  const message = { subject: args[0]!, reply: operation.reply(), headers, body };
+  return { operation: operation.name, args, bytes, message };
 }
 
-export function lineOf(operation: 'CONNECT' | 'INFO', options: object): string {
-  return `${operation} ${JSON.stringify(options)}\r\n`;
+/** The options in the line of a CONNECT or an INFO. Throws if they are not JSON. */
+export function optionsOf(line: Buffer): Record<string, unknown> {
+  return { ...JSON.parse(line.toString().replace(/^\w+/, '')) };
+}
+
+export function lineOf(operation: 'CONNECT' | 'INFO', options: object): Buffer {
+  return Buffer.from(`${operation} ${JSON.stringify(options)}\r\n`);
+}
+
+export interface AckAddress {
+  readonly stream: string;
+  readonly consumer: string;
+  readonly deliveries: number;
+  readonly sequence: number;
+}
+
+/** Reads the reply subject of a JetStream delivery. Its longer form starts with a domain and an account. */
+export function ackAddressOf(subject: string | undefined): AckAddress | undefined {
+  const tokens = subject?.startsWith('$JS.ACK.') ? subject.split('.') : [];
+  if (tokens.length < 9) return undefined;
+  const [stream, consumer, deliveries, sequence] = tokens.slice(tokens.length === 9 ? 2 : 4);
+  return { stream: stream!, consumer: consumer!, deliveries: Number(deliveries), sequence: Number(sequence) };
 }

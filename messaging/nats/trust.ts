@@ -333,7 +333,7 @@ export function readCreds(text: string, where: string): CredsInfo & { jwt: strin
 }
 
 /** Decodes the claims without verifying the signature, which the servers do. */
-function claimsIn<T = User>(jwt: string): ReturnType<typeof decode<T>> {
+export function claimsIn<T = User>(jwt: string): ReturnType<typeof decode<T>> {
   return JSON.parse(Buffer.from(jwt.split('.')[1]!, 'base64url').toString());
 }
 
@@ -347,10 +347,9 @@ function isSignedByIssuer(jwt: string): boolean {
 }
 
 function jwtPermissions({ publish, subscribe }: Permissions): Partial<User> {
-  return {
-    pub: { allow: [...publish] },
-    sub: { allow: [...subscribe] },
-  };
+  // The library writes each character as one byte, and a server reads UTF-8.
+  const bytesOf = (subject: string) => Buffer.from(subject).toString('latin1');
+  return { pub: { allow: publish.map(bytesOf) }, sub: { allow: subscribe.map(bytesOf) } };
 }
 
 function userKey(publicKey: string): KeyPair {

@@ -14,7 +14,7 @@ export interface RequestCounts {
   /** All messages, with or without a reply subject, except JetStream's deliveries. */
   readonly messages: number;
   readonly requests: number;
-  /** First replies, including errors. */
+  /** First replies, including errors, and requests that the pod has passed on with their reply subject. */
   readonly replies: number;
   /** Replies with the header `Nats-Service-Error` or `Nats-Service-Error-Code`. */
   readonly errors: number;

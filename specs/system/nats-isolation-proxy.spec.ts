@@ -14,7 +14,7 @@ jest.setTimeout(60_000);
 
 const REFUSED = /Authorization Violation/;
 const GRANT = { publish: ['a'], subscribe: ['a'], streams: ['ORDERS'] };
-const UNFINISHED = `PUB a 1000000\r\n${'a'.repeat(1e6)}`;
+const LARGE = `PUB a 1000000\r\n${'a'.repeat(1e6)}\r\n`;
 let nats: ApplicationNats;
 
 beforeAll(async () => {
@@ -57,23 +57,24 @@ test('a revocation closes the connection', async () => {
   await expect(nats.viaProxy(substitute)).rejects.toThrow(REFUSED);
 });
 
-test('a consumer delivers only to the inbox, however the request is written', async () => {
+test('a consumer delivers only within the grant, however the request is written', async () => {
   const client = await nats.isolated(GRANT);
   const create = (fields: string, subject = '$JS.API.CONSUMER.CREATE.ORDERS', more = {}) =>
     client.request(subject, `{"stream_name":"ORDERS",${fields}}`, { timeout: 10_000, ...more });
   const to = (subject: string) => `"config":{"deliver_subject":"${subject}"}`;
-  const refusal = /deliver_subject of an isolated pod must start with _INBOX.pod/;
-  expect((await create(to('_INBOX.pod.a'))).json()).toMatchObject({ stream_name: 'ORDERS' });
+  const refusal = /deliver_subject must start with _INBOX.pod. or be in nats.troupe.dev\/publish/;
+  for (const subject of ['_INBOX.pod.a', 'a'])
+    expect((await create(to(subject))).json()).toMatchObject({ config: { deliver_subject: subject } });
   for (const fields of [
-    ...['a', '_INBOX.pod2.a', '_INBOX.pod.a b', '_INBOX.pod.a\\r\\n'].map(to),
-    `${to('a')},"config":{}`,
-    '"CONFIG":{"description":"", "Deliver_ſubject" :\n"a"}',
-    '"config":{"description":"\\"","deliver\\u005fsubject":"\\u0061"}',
+    ...['b', 'a.b', '$JS.API.INFO', '_INBOX.pod2.a', '_INBOX.pod.a b', '_INBOX.pod.a\\r\\n'].map(to),
+    `${to('b')},"config":{}`,
+    '"CONFIG":{"description":"", "Deliver_ſubject" :\n"b"}',
+    '"config":{"description":"\\"","deliver\\u005fsubject":"\\u0062"}',
   ])
     await expect(create(fields)).rejects.toThrow(refusal);
   for (const subject of ['$JS.hub.API.CONSUMER.CREATE.ORDERS', '$JS.API.CONSUMER.DURABLE.CREATE.ORDERS.d'])
-    await expect(create(to('a'), subject)).rejects.toThrow(refusal);
-  await expect(create(`${to('a')}}`)).rejects.toThrow('not valid JSON');
+    await expect(create(to('b'), subject)).rejects.toThrow(refusal);
+  await expect(create(`${to('b')}}`)).rejects.toThrow('not valid JSON');
   for (const name of ['Nats-Request-Info', 'Nats-Trace-Dest']) {
     const given = headers();
     given.set(name, 'a');
@@ -85,13 +86,14 @@ test.each([
   ['PING\r\n', 'Authorization Violation'],
   ['CONNECT {\r\n', 'Parser Error'],
   ['LOGIN|LOGIN|', 'Unknown Protocol Operation'],
-  ['LOGIN|pUb\ta \t b\t0\r\n\r\n?\r\n', 'the reply subject of an isolated pod'],
+  ['LOGIN|pUb\ta \t b\t0\r\n\r\n?\r\n', 'the reply subject must'],
   ['LOGIN|PING\nPUB a b 0\r\n\r\n', 'Unknown Protocol Operation'],
   ['LOGIN|PUB a\rb 0\r\n\r\n', 'Unknown Protocol Operation'],
   ['LOGIN|RMSG A a b 0\r\n\r\n', 'Unknown Protocol Operation'],
   ['LOGIN|PUB a b _INBOX.pod.a 0\r\n\r\n', 'Parser Error'],
   ['LOGIN|PUB a 1e1\r\n', 'Parser Error'],
   ['LOGIN|PUB a 1\r\nab\r\n', 'Parser Error'],
+  ['LOGIN|SUB a\r\n', 'Parser Error'],
   ['LOGIN|HPUB a 2 1\r\na\r\n', 'Parser Error'],
   ['LOGIN|PUB a 99999999\r\n', 'Maximum Payload Violation'],
   ['LOGIN|LONG', 'Maximum Control Line Exceeded'],
@@ -99,25 +101,6 @@ test.each([
   const { socket, login } = await rawClient();
   socket.write(text.replaceAll('LOGIN|', login).replace(/LONG$/, 'a'.repeat(65_537)));
   expect((await socket.toArray()).join('')).toContain(reason);
-});
-
-test('the operations do not depend on where chunks end', () => {
-  const sent = [
-    'PING\r\n',
-    'PUB a 13\r\nPUB a b 0\r\n\r\n\r\n',
-    'HPUB a b 2 3\r\n\r\nx\r\n',
-    'PUB a 0\r\n\r\n',
-    'SUB a 1\r\n',
-  ];
-  const all = Buffer.from(sent.join(''));
-  for (let first = 0; first < all.length; first += 1)
-    for (const size of [1, 2, 3, 7, 20, all.length]) {
-      const reader = Object.assign(new FrameReader(), { maxPayloadBytes: 13 });
-      const frames = [...reader.read(all.subarray(0, first))];
-      for (let at = first; at < all.length; at += size)
-        frames.push(...reader.read(all.subarray(at, at + size)));
-      expect(frames.map(({ bytes }) => String(bytes))).toEqual(sent);
-    }
 });
 
 test('the server drops a pod that does not read, because the node stops reading for it', async () => {
@@ -138,24 +121,45 @@ test('a pod can send while it is behind with reading', async () => {
   const received = owner.subscribe('_INBOX.pod.last', { max: 1, timeout: 9_000 });
   await owner.flush();
   socket.write(`${login}SUB a 1\r\n`);
-  for (let sent = 0; sent < 50; sent += 1) socket.write(`${UNFINISHED}\r\n`);
+  for (let sent = 0; sent < 50; sent += 1) socket.write(LARGE);
   socket.write('PUB _INBOX.pod.last 1\r\n1\r\n');
   const last = received[Symbol.asyncIterator]().next();
   expect((await last.finally(() => socket.destroy())).value.string()).toBe('1');
 });
 
-test("the unfinished messages of a pod's connections share a limit", async () => {
+test('a refusal reaches a pod that is behind with reading, and never within a message', async () => {
+  const { socket, login } = await rawClient();
+  socket.write(`${login}SUB a 1\r\nPING\r\n`);
+  await once(socket, 'data');
+  socket.pause();
+  const owner = await nats.owner();
+  for (let sent = 0; sent < 20; sent += 1) owner.publish('a', Buffer.alloc(1e6));
+  await owner.flush();
+  socket.write(`${'PUB a b 1\r\n1\r\n'.repeat(5_000)}PUB a 3\r\nend\r\n`);
+  const reader = new FrameReader(1e6);
+  const counts: Record<string, number> = {};
+  for await (const chunk of socket) {
+    const frames = reader.read(chunk);
+    for (const { operation } of frames) counts[operation] = (counts[operation] ?? 0) + 1;
+    if (frames.some(({ message }) => message?.body.length === 3)) break;
+  }
+  expect(counts).toMatchObject({ MSG: 21, '-ERR': 5_000 });
+});
+
+test("the unfinished headers of a pod's connections share a limit", async () => {
   const creds = await nats.substituteFor(await nats.credsOf(GRANT));
   const sockets = [];
   let replies = '';
   try {
-    for (let count = 0; count < 140; count += 1) {
+    for (let count = 0; count < 20; count += 1) {
       const { socket, login } = await rawClient(creds);
       sockets.push(socket.on('error', () => {}).on('data', (text) => (replies += text)));
-      await new Promise((resolve) => socket.write(login + UNFINISHED, resolve));
+      await new Promise((resolve) =>
+        socket.write(`${login}HPUB a 1000001 1000001\r\n${'a'.repeat(1e6)}`, resolve),
+      );
     }
-    await until('a connection is closed', () => replies.includes('128 MiB') || undefined);
-    expect(sockets.filter((one) => !one.destroyed).length).toBeGreaterThan(100);
+    await until('a connection is closed', () => replies.includes('16 MiB') || undefined);
+    expect(sockets.filter((one) => !one.destroyed).length).toBeGreaterThan(10);
   } finally {
     for (const socket of sockets) socket.destroy();
   }

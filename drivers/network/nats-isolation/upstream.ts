@@ -55,6 +55,6 @@ export async function dialServer(text: string, { ca, tlsFirst }: Servers): Promi
 async function readInfo(socket: Socket, signal: AbortSignal): Promise<Upstream['info']> {
   const reader = new FrameReader();
   for await (const [chunk] of on(socket, 'data', { signal, close: ['close'] }))
-    for (const frame of reader.read(chunk)) return optionsOf(frame);
+    for (const frame of reader.read(chunk)) return optionsOf(frame.bytes);
   throw new Error('the server closed the connection');
 }

@@ -1,7 +1,8 @@
 // The parser of the proxy of `sim nats`.
 import fc from 'fast-check';
-import { ackAddressOf, encode, frameReader, headOf, MAX_PAYLOAD_BYTES } from '../../../lab/nats/protocol.ts';
-import { MAX_LINE_BYTES } from '../../../messaging/nats/frames.ts';
+import { encode, frameReader, headOf, MAX_PAYLOAD_BYTES } from '../../../lab/nats/protocol.ts';
+import { ackAddressOf } from '../../../messaging/nats/frames.ts';
+import { MAX_LINE_BYTES } from '../../../messaging/nats/scanner.ts';
 
 const SETTINGS = { seed: 1, numRuns: 200 };
 const word = fc.string({ unit: fc.constantFrom(...'a0.$é\u00a0'), minLength: 1 });

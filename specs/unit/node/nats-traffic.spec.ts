@@ -1,0 +1,126 @@
+// The proxy's counters over time, and their limits.
+import { PodRecord } from '../../../drivers/network/nats-isolation/pod-record.ts';
+import { patternOf } from '../../../drivers/network/nats-isolation/rules.ts';
+import { Session } from '../../../drivers/network/nats-isolation/session.ts';
+import { Scanner } from '../../../messaging/nats/scanner.ts';
+
+let nowMs = 0;
+const advance = (ms: number) => (nowMs += ms);
+
+beforeEach(() => {
+  for (const clock of [Date, performance]) jest.spyOn(clock, 'now').mockImplementation(() => nowMs);
+});
+afterEach(() => jest.restoreAllMocks());
+
+/** `send` returns the proxy's refusals. */
+function connectionOf(record = new PodRecord(() => {})) {
+  const publish = patternOf(['_INBOX.>', 'back', '$JS.>']);
+  const session = new Session(record, {
+    inbox: '_INBOX.pod.',
+    publish,
+    subscribe: patternOf(),
+    isInboxOnly: false,
+  });
+  const direction = (visit: Session['fromPod']) => (text: string) => {
+    const refusals: string[] = [];
+    const scanner = new Scanner({
+      needs: (message) => session.needs(message),
+      visit: (operation) => refusals.push(visit(operation) ?? '') > 0,
+      write() {},
+    });
+    session.tick();
+    scanner.scan(Buffer.from(text));
+    return refusals.filter(Boolean);
+  };
+  const send = direction((operation) => session.fromPod(operation));
+  const receive = direction((operation) => void session.fromServer(operation));
+  return { record, send, receive };
+}
+
+const request = (reply: string, id = 1) => `MSG a ${id} ${reply} 0\r\n\r\n`;
+const publish = (...subjects: string[]) => `PUB ${subjects.join(' ')} 0\r\n\r\n`;
+const times = (count: number, textOf: (index: number) => string) =>
+  Array.from({ length: count }, (_, index) => textOf(index)).join('');
+
+test('times the first reply to each request, on any connection, also if they share a reply subject', () => {
+  const { record, send, receive } = connectionOf();
+  send('SUB a 1\r\n');
+  for (let sent = 0; sent < 3; sent += 1) {
+    receive(request('_INBOX.x'));
+    advance(40);
+  }
+  connectionOf(record).send(publish('_INBOX.x').repeat(4));
+  const latency = { sumMs: 240, buckets: [0, 0, 0, 0, 0, 1, 1, 1, 0, 0, 0, 0, 0] };
+  expect(record.read().subscriptions).toMatchObject([{ requests: 3, replies: 3, latency }]);
+});
+
+test('a request is unanswered after 30 s, also if the server refuses its reply, and then leaves the recent counts', () => {
+  const { record, send, receive } = connectionOf();
+  send('SUB a 1\r\n');
+  receive(request('_INBOX.x') + request('private.x'));
+  send(publish('private.x'));
+  advance(29_000);
+  expect(record.read()).toMatchObject({ unanswered: 0, replies: 0, recent: { requests: 2 } });
+  advance(1_000);
+  expect(record.read()).toMatchObject({ unanswered: 2, failedAt: Date.now() });
+  advance(31_000);
+  expect(record.read().recent).toMatchObject({ requests: 0, unanswered: 2 });
+  advance(30_000);
+  expect(record.read()).toMatchObject({ requests: 2, unanswered: 2, recent: { unanswered: 0 } });
+});
+
+test('one reply answers a request that has reached two subscriptions', () => {
+  const { record, send, receive } = connectionOf();
+  send('SUB * 1\r\nSUB a q 2\r\n');
+  receive(request('_INBOX.x', 1) + request('_INBOX.x', 2));
+  send(publish('_INBOX.x'));
+  advance(30_000);
+  expect(record.read()).toMatchObject({ unanswered: 0, subscriptions: [{ replies: 1 }, { replies: 1 }] });
+});
+
+test('a received reply subject can be passed on for two minutes, by that pod alone', () => {
+  const { send, receive } = connectionOf();
+  const forward = publish('back', 'answers');
+  expect(send(forward)).toHaveLength(1);
+  receive(request('answers'));
+  expect(connectionOf().send(forward)).toHaveLength(1);
+  advance(119_000);
+  expect(send(forward + forward)).toEqual([]);
+  advance(1_000);
+  expect(send(forward)).toHaveLength(1);
+});
+
+test('a subscription closes after its last message', () => {
+  const { record, send, receive } = connectionOf();
+  send('SUB a 1\r\nUNSUB 1 2\r\n');
+  const isOpenAfterMessage = () => receive('MSG a 1 0\r\n\r\n') && record.read().subscriptions[0]!.isOpen;
+  expect([isOpenAfterMessage(), isOpenAfterMessage()]).toEqual([true, false]);
+});
+
+test("the lists are bounded, and the pod's own counts stay complete", () => {
+  const { record, send, receive } = connectionOf();
+  const long = 'x'.repeat(1_000);
+  send(times(300, (id) => `SUB ${id}.${long} ${id}\r\n${publish('back', `${id}.${long}`)}`));
+  receive(times(3_000, (index) => request(`${index}.${long}`, index % 300)));
+  receive(times(100, (index) => request(`$JS.ACK.S.${index}${long}.1.1.1.1.0`)));
+  advance(30_000);
+  const traffic = record.read();
+  const { subscriptions, consumers, refusals } = traffic;
+  expect([subscriptions.length, consumers.length, refusals.length]).toEqual([256, 64, 16]);
+  expect(traffic).toMatchObject({ requests: 3_000, deliveries: 100, unanswered: 1_851 });
+  expect(JSON.stringify(traffic)).not.toContain('x'.repeat(257));
+  expect([0, 2_999].map((index) => send(publish('back', `${index}.${long}`)).length)).toEqual([1, 0]);
+});
+
+test('a payload passes as a part of the chunk that it came in', () => {
+  const written: Buffer[] = [];
+  const scanner = new Scanner({ needs: () => 0, visit: () => true, write: (bytes) => written.push(bytes) });
+  scanner.maxPayloadBytes = 10;
+  const chunks = ['PING\r\nPUB a 10\r\n012', '345', '6789\r\nPING\r\n'].map((text) =>
+    Buffer.alloc(text.length, text),
+  );
+  for (const chunk of chunks) scanner.scan(chunk);
+  expect(
+    written.map((piece, index) => piece.equals(chunks[index]!) && piece.buffer === chunks[index]!.buffer),
+  ).toEqual([true, true, true]);
+});
