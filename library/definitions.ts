@@ -78,7 +78,7 @@ const SHARED = {
     'packing',
     'firstVersion',
   ),
-  ...unlisted('isPlain', 'isHosted', 'isTerminating', 'usage', 'streamTargets'),
+  ...unlisted('isPlain', 'isHosted', 'isTerminating', 'usage', 'streamTargets', 'reconcilePauseMs'),
 };
 
 export const ACTOR_OPTIONS = fields<kernel.ActorDefinition>({
