@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type NatsServer, startNatsServer } from '../../daemon/nats-server/index.ts';
 import { writeBackup } from '../../daemon/store/backup-file.ts';
-import { type Checkpoint, readCheckpoint } from '../../daemon/store/checkpoint.ts';
+import { type Checkpoint, checkpointOf, readCheckpoint } from '../../daemon/store/checkpoint.ts';
 import { type PrivateStore, streamFolder, withConnection } from '../../daemon/store/maintenance.ts';
 import { clusterKey, type StoreAccess } from '../../daemon/store/object-stream.ts';
 import { prepareStore, restoreStore } from '../../daemon/store/private-store.ts';
@@ -148,6 +148,22 @@ describe.each([
       }
     },
   );
+
+  test.each([false, true])('a recorder continues from the checkpoint (after a gap: %s)', async (hasGap) => {
+    await fill();
+    await serve(async (bucket, access, server) => {
+      await bucket.delete('widgets.default.w0', 2);
+      if (hasGap) await purge(access, 'widgets.default.w0');
+      await bucket.put(clusterKey(cluster), encode('changed'));
+      const recorder = new CheckpointRecorder(store, server, () => {});
+      const revision = await bucket.put('widgets.default.new', encode('new'));
+      const saved = async () => (await readCheckpoint(store.directory, cluster)) as Checkpoint;
+      await poll(polling(clock, 20_000), undefined, async () => (await saved()).revision === revision);
+      await recorder.stop(true);
+      const [found, expected] = [await saved(), checkpointOf((await takeSnapshot(access))!)];
+      expect({ ...found, keys: new Map(found.keys) }).toEqual({ ...expected, keys: new Map(expected.keys) });
+    });
+  });
 
   test('a snapshot omits what a replica delivers from before a restore while it replays its log', () =>
     serve(async (bucket, access) => {
