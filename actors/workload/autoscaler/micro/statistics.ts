@@ -1,8 +1,8 @@
 // Asks the instances of a micro service for their statistics, and computes the rate of requests from their counters.
-import * as t from 'io-ts';
 import { decode } from '../../../../messaging/envelope.ts';
 import type { Bus, Clock } from '../../../../messaging/ports.ts';
 import { orElse } from '../../../../schemas/errors.ts';
+import { isPlainObject } from '../../../../schemas/json.ts';
 import { RequestRate } from '../../../../schemas/service/request-rate.ts';
 
 const REPLY_MS = 5_000;
@@ -10,21 +10,32 @@ const REPLY_MS = 5_000;
 const FORGET_MS = 300_000;
 const MAX_INSTANCES = 5_000;
 
-const Endpoint = t.intersection([
-  t.type({ subject: t.string, num_requests: t.number }),
-  // Clients from before custom queue groups report none.
-  t.partial({ queue_group: t.string }),
-]);
-export type Endpoint = t.TypeOf<typeof Endpoint>;
-
-const Stats = t.intersection([
-  t.type({ id: t.string }),
-  t.partial({ started: t.string, endpoints: t.union([t.array(Endpoint), t.null]) }),
-]);
+export interface Endpoint {
+  readonly subject: string;
+  readonly num_requests: number;
+  /** Clients from before custom queue groups report none. */
+  readonly queue_group?: string;
+}
 
 export interface Instance {
   readonly id: string;
+  /** In epoch milliseconds, or NaN. */
+  readonly startedAt: number;
   readonly endpoints: readonly Endpoint[];
+}
+
+/** Reads a reply to `$SRV.STATS`. Clients differ in what they omit or set to null, so only an ID and subjects are needed. */
+export function instanceOf(data: Uint8Array): Instance | undefined {
+  const stats = orElse(undefined, () => decode(data));
+  if (!isPlainObject(stats) || typeof stats.id !== 'string') return undefined;
+  const endpoints = [stats.endpoints].flat().flatMap((one): Endpoint[] => {
+    if (!isPlainObject(one) || typeof one.subject !== 'string') return [];
+    const { subject, num_requests: count, queue_group: group } = one;
+    const num_requests = Number.isFinite(count) ? Math.max(0, count as number) : 0;
+    return [{ subject, num_requests, queue_group: typeof group === 'string' ? group : undefined }];
+  });
+  const startedAt = typeof stats.started === 'string' ? Date.parse(stats.started) : Number.NaN;
+  return { id: stats.id, startedAt, endpoints };
 }
 
 interface Counter {
@@ -56,9 +67,8 @@ export class Statistics {
     this.askedAt = clock.monotonic();
     for (const [id, { atMs }] of this.counters) if (this.askedAt - atMs > FORGET_MS) this.counters.delete(id);
     const receive = ({ data }: { data: Uint8Array }) => {
-      const stats = orElse(undefined, () => decode(data));
-      if (Stats.is(stats) && this.count(stats, askedAt))
-        onReply({ id: stats.id, endpoints: stats.endpoints ?? [] });
+      const instance = instanceOf(data);
+      if (instance && this.count(instance, askedAt)) onReply(instance);
     };
     const end = () => {
       if (!this.open.delete(end)) return;
@@ -91,15 +101,15 @@ export class Statistics {
   }
 
   /** Returns false if there are too many instances. `askedAt` is the time of the previous request. */
-  private count({ id, started, endpoints }: t.TypeOf<typeof Stats>, askedAt: number | undefined): boolean {
+  private count({ id, startedAt, endpoints }: Instance, askedAt: number | undefined): boolean {
     const before = this.counters.get(id);
     if (!before && this.counters.size >= MAX_INSTANCES) return false;
     const atMs = this.clock.monotonic();
-    const requests = (endpoints ?? []).reduce((sum, one) => sum + Math.max(0, one.num_requests), 0);
+    const requests = endpoints.reduce((sum, one) => sum + one.num_requests, 0);
     // An instance can reset its counters.
     const added = before && before.requests <= requests ? requests - before.requests : requests;
     const sinceMs = before?.atMs ?? askedAt;
-    const overMs = sinceMs === undefined ? this.clock.now() - Date.parse(started ?? '') || 0 : atMs - sinceMs;
+    const overMs = sinceMs === undefined ? this.clock.now() - startedAt || 0 : atMs - sinceMs;
     if (added > 0) this.rate.add(atMs, added, overMs);
     this.counters.set(id, { requests, atMs, isStopping: before?.isStopping ?? false });
     return true;
