@@ -3,6 +3,7 @@
 export const DATA_LOST = 'DataLost';
 export const CONSUMER_PAUSED = 'Paused';
 export const MAX_DELIVERIES = 'MaxDeliveriesReached';
+export const NOT_ACKNOWLEDGED = 'NotAcknowledged';
 
 /** The conditions of an object that is `Ready`, and still has a problem. */
-export const NOT_WORKING = [CONSUMER_PAUSED, MAX_DELIVERIES, DATA_LOST];
+export const NOT_WORKING = [CONSUMER_PAUSED, MAX_DELIVERIES, NOT_ACKNOWLEDGED, DATA_LOST];

@@ -5,10 +5,12 @@ import { promisify } from 'node:util';
 import { Kvm } from '@nats-io/kv';
 import { connect, type NatsConnection } from '@nats-io/transport-node';
 import { type Cluster, startCluster } from 'troupe';
+import { FAILING } from '../../actors/cluster/jetstream/halts.ts';
 import { explain } from '../../client/causes.ts';
 import { natsObject, stateOf } from '../support/jetstream-objects.ts';
 import { SAMPLES } from '../support/jetstream-samples.ts';
 import { kubectl } from '../support/kubectl.ts';
+import { injectLimits } from '../support/limits.ts';
 import { newerServer } from '../support/newer-server.ts';
 import { deployment, eventMessages } from '../support/policy-cluster.ts';
 import { until } from '../support/real-cluster.ts';
@@ -130,6 +132,43 @@ describe.each([
     await remove('Consumer', 'jobs');
     await remove('Stream', 'jobs');
     await api('STREAM.DELETE.jobs');
+  });
+
+  test('reports a consumer whose messages all fail, and not one with a single bad message', async () => {
+    injectLimits(FAILING, { ms: 0 });
+    await apply('Stream', 'orders', { subjects: ['orders'] });
+    let changes = 0;
+    const conditions = async () => {
+      await apply('Consumer', 'orders', { stream_name: 'orders', description: `${++changes}` });
+      return conditionsOf('orders');
+    };
+    await conditions();
+    const options = { noMux: true, timeout: 20_000 };
+    const next = () => nats.request('$JS.API.CONSUMER.MSG.NEXT.orders.orders', '1', options);
+    const answer = ({ reply }: { reply?: string }, text: string) => nats.request(reply!, text, options);
+    const failOften = async () => {
+      for (let i = 0; i < 4; i += 1) await answer(await next(), '-NAK');
+    };
+    await nats.request('orders', 'bad', options);
+    await failOften();
+    expect(await conditions()).toBe('Ready=True');
+    await failOften();
+    expect(await conditions()).toBe('Ready=True,NotAcknowledged=True');
+    const { causes } = await explain(cluster, await cluster.get('natsconsumer', 'orders'));
+    expect(causes).toMatchObject([{ message: expect.stringContaining('no worker acknowledges one') }]);
+    await until('the Event', async () => (await eventMessages(cluster, 'NotAcknowledged')).length === 1);
+    for (let round = 0; round < 3; round += 1) {
+      await nats.request('orders', 'good', options);
+      const [bad, good] = [await next(), await next()];
+      expect([bad.string(), good.string()]).toEqual(['bad', 'good']);
+      await answer(good, '+ACK');
+      await answer(bad, '-NAK');
+      await failOften();
+      expect(await conditions()).toBe('Ready=True');
+    }
+    await remove('Consumer', 'orders');
+    await remove('Stream', 'orders');
+    await api('STREAM.DELETE.orders');
   });
 
   test('creates and changes a stream and its consumer, and reports a refused change', async () => {

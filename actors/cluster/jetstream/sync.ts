@@ -12,14 +12,26 @@ import {
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { causesText, Findings } from '../../../schemas/findings.ts';
-import { CONSUMER_PAUSED, DATA_LOST, MAX_DELIVERIES } from '../../../schemas/jetstream/conditions.ts';
+import {
+  CONSUMER_PAUSED,
+  DATA_LOST,
+  MAX_DELIVERIES,
+  NOT_ACKNOWLEDGED,
+} from '../../../schemas/jetstream/conditions.ts';
 import type { Config } from '../../../schemas/jetstream/config.ts';
 import type { JetStreamObject } from '../../../schemas/jetstream/kinds.ts';
 import { ownerIn, withOwner, withoutOwner } from '../../../schemas/jetstream/ownership.ts';
 import { REWIND_TO } from '../../../schemas/jetstream/positions.ts';
 import { checkReach, type Reach, sourcesOf } from '../../../schemas/jetstream/reach.ts';
 import type { EffectScope } from '../../machines/index.ts';
-import { type ConsumerReading, deliveredAndStored, exhaustedCount, exhaustedMessage } from './halts.ts';
+import {
+  type ConsumerReading,
+  deliveredAndStored,
+  exhaustedCount,
+  exhaustedMessage,
+  isFailing,
+  unacknowledgedOf,
+} from './halts.ts';
 import { lossSince, positionOf, type Reading } from './loss.ts';
 import { type JetStreamEvent, READY, type Report } from './machine.ts';
 import { canReset, keptStart, startAfter } from './rewind.ts';
@@ -84,6 +96,7 @@ class Session {
   private loss: Report['loss'];
   private halts: Report['halts'];
   private exhausted: Report['exhausted'];
+  private unacknowledged: Report['unacknowledged'];
 
   constructor(scope: Scope, last: Report | undefined) {
     this.scope = scope;
@@ -96,6 +109,7 @@ class Session {
     this.loss = last?.generation === this.generation ? last.loss : undefined;
     this.halts = last?.halts;
     this.exhausted = last?.exhausted;
+    this.unacknowledged = last?.unacknowledged;
   }
 
   private get jetStream(): JetStream {
@@ -172,7 +186,7 @@ class Session {
   }
 
   private report(reason: string, message: string): JetStreamEvent {
-    const { generation, account, applied, state, position, loss, halts, exhausted } = this;
+    const { generation, account, applied, state, position, loss, halts, exhausted, unacknowledged } = this;
     const known = {
       ...(account && { account }),
       ...(applied && { applied }),
@@ -181,6 +195,7 @@ class Session {
       ...(loss && { loss }),
       ...(halts?.length && { halts }),
       ...(exhausted && { exhausted }),
+      ...(unacknowledged && { unacknowledged }),
     };
     return { type: 'jetstream.reported', report: { generation, reason, message, ...known } };
   }
@@ -238,8 +253,10 @@ class Session {
     const counted = exhaustedCount(consumer, this.exhausted);
     const stream = counted > 0 && (await this.describe({ stream: this.target.stream }));
     this.exhausted = stream ? Math.min(counted, deliveredAndStored(consumer, stream)) : 0;
+    const nowMs = this.scope.world.clock.now();
+    this.unacknowledged = unacknowledgedOf(consumer, this.unacknowledged, nowMs);
     const halt = (type: string, message: string) => {
-      const at = this.halts?.find((one) => one.type === type)?.at ?? this.scope.world.clock.now();
+      const at = this.halts?.find((one) => one.type === type)?.at ?? nowMs;
       return [{ type, message, at }];
     };
     this.halts = [
@@ -247,6 +264,12 @@ class Session {
         ? halt(CONSUMER_PAUSED, `${what} is paused until ${consumer.config.pause_until}`)
         : []),
       ...(this.exhausted > 0 ? halt(MAX_DELIVERIES, exhaustedMessage(what, this.exhausted)) : []),
+      ...(isFailing(consumer, this.unacknowledged, nowMs)
+        ? halt(
+            NOT_ACKNOWLEDGED,
+            `${what} delivers its messages again and again, and no worker acknowledges one`,
+          )
+        : []),
     ];
   }
 
