@@ -54,7 +54,10 @@ export interface TakenRequest {
 export interface ApplicationLink {
   readonly bus: Bus;
   take(group: { subject: string; queue: string }, onRequest: (request: TakenRequest) => void): Subscription;
-  /** Publishes the message unchanged, with its reply subject. It may have come through another link. */
+  /**
+   * Publishes the message again. It may have come through another link. It keeps its reply subject, unless that is one
+   * of an import, whose replies this link passes on for as long as it is open.
+   */
   republish(request: TakenRequest): void;
 }
 
@@ -63,6 +66,16 @@ export interface LinkRequest {
   readonly name: string;
   readonly grant: NatsGrant;
   readonly lifetimeMs: number;
+}
+
+/** The server gives such a reply subject to a request from another account. No client may name one. */
+export function isImportedReply(subject: string | undefined): boolean {
+  return subject?.startsWith('_R_.') === true;
+}
+
+/** An inbox with the default prefix or a private one, such as `_INBOX_shop`. No grant can name such a subject. */
+export function isInbox(subject: string): boolean {
+  return subject.startsWith('_INBOX') || isImportedReply(subject);
 }
 
 /** The prefix of the reply subjects of one pod or credential. */

@@ -20,6 +20,8 @@ export interface Member {
 export interface Permissions {
   readonly publish: readonly string[];
   readonly subscribe: readonly string[];
+  /** NATS' `allow_responses`, which lets a caller choose any subject. So Troupe's code must check each reply. */
+  readonly mayRespond?: boolean;
 }
 
 /** The kinds whose facts a node subscribes to in order to run its pods. Facts contain no object data. */

@@ -32,7 +32,13 @@ export function applicationLinks(
     const context = await currentContext();
     const { publicKey, seed } = newUser();
     const id = sha256(publicKey).slice(0, 12);
-    const request: ApplicationRequest = { id, publicKey, expiresAt: clock.now() + lifetimeMs, grant };
+    const request: ApplicationRequest = {
+      id,
+      publicKey,
+      expiresAt: clock.now() + lifetimeMs,
+      grant,
+      mayRespond: true,
+    };
     const signed = await requestSigner({ bus, clock, context }, SIGN_APPLICATION, request).catch((cause) => {
       if (!hasCode(cause, 'UNAVAILABLE', 'SETUP')) throw cause;
       const text = `no host can sign a user of the application account. ${NEEDS_SIGNER}`;

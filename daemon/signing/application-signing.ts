@@ -36,6 +36,8 @@ export interface ApplicationRequest {
   readonly grant: NatsGrant;
   /** Allows every subject of the account, in place of the grant. */
   readonly isUnlimited?: true;
+  /** For a host's own connection. See `Permissions`. */
+  readonly mayRespond?: true;
 }
 
 export interface SignedApplication {
@@ -86,8 +88,11 @@ export function startApplicationSigning(options: ApplicationSigningOptions) {
   const pods = new PodCredentials({ ...world, cluster, bucket, view, signer: podSigner });
   const serve = async (message: Message) => {
     try {
-      const { id, publicKey, expiresAt, grant, isUnlimited } = readRequest(decode(message.data), cluster);
-      const permissions = isUnlimited ? undefined : applicationPermissions(grant, cluster, id);
+      const request = readRequest(decode(message.data), cluster);
+      const { id, publicKey, expiresAt, grant, isUnlimited, mayRespond } = request;
+      const permissions = isUnlimited
+        ? undefined
+        : { ...applicationPermissions(grant, cluster, id), mayRespond };
       const jwt = await applicationJwt(signer(), { name: `user-${id}`, publicKey, permissions, expiresAt });
       message.respond(
         encode({
@@ -114,14 +119,28 @@ export function startApplicationSigning(options: ApplicationSigningOptions) {
 }
 
 function readRequest(body: unknown, cluster: string): ApplicationRequest {
-  const { id, publicKey, expiresAt, grant: given, isUnlimited } = (body ?? {}) as Partial<ApplicationRequest>;
+  const {
+    id,
+    publicKey,
+    expiresAt,
+    grant: given,
+    isUnlimited,
+    mayRespond,
+  } = (body ?? {}) as Partial<ApplicationRequest>;
   if (!isCredentialId(id) || typeof publicKey !== 'string' || typeof expiresAt !== 'number')
     throw new TroupeError('BAD_REQUEST', 'a credential needs a valid id, publicKey and expiresAt');
   const grant = grantFrom((part) => [given?.[part] ?? []].flat().map(String), 'default');
   const [invalid] = grantProblems(grant);
   const problem = invalid ? `${invalid.part}: ${invalid.rule}` : grantSizeProblem(grant, cluster);
   if (problem) throw new TroupeError('BAD_REQUEST', problem);
-  return { id, publicKey, expiresAt, grant, isUnlimited: isUnlimited === true || undefined };
+  return {
+    id,
+    publicKey,
+    expiresAt,
+    grant,
+    isUnlimited: isUnlimited === true || undefined,
+    mayRespond: mayRespond === true || undefined,
+  };
 }
 
 /** How other programs connect to the servers of a context. A URL there can hold a password. */

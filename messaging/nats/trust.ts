@@ -346,10 +346,15 @@ function isSignedByIssuer(jwt: string): boolean {
   }
 }
 
-function jwtPermissions({ publish, subscribe }: Permissions): Partial<User> {
+function jwtPermissions({ publish, subscribe, mayRespond }: Permissions): Partial<User> {
   // The library writes each character as one byte, and a server reads UTF-8.
   const bytesOf = (subject: string) => Buffer.from(subject).toString('latin1');
-  return { pub: { allow: publish.map(bytesOf) }, sub: { allow: subscribe.map(bytesOf) } };
+  return {
+    pub: { allow: publish.map(bytesOf) },
+    sub: { allow: subscribe.map(bytesOf) },
+    // Any number of replies. A `ttl` of 0 is the server's two minutes.
+    ...(mayRespond && { resp: { max: -1, ttl: 0 } }),
+  };
 }
 
 function userKey(publicKey: string): KeyPair {

@@ -103,6 +103,19 @@ resolver_preload { ${preload.join(', ')} }`;
       const current = await buildTrustConfig(seeds, 'spec', {}, podRevocations);
       await push(names.map((name) => current.accounts[config[name]!]!));
     },
+    /** Lets the users of the cluster's account send requests to a subject of the application account. */
+    async importService(subject: string) {
+      const service = { name: subject, subject, type: 'service' as const };
+      const add = (key: string, field: 'imports' | 'exports', more: object) => {
+        const { name, nats } = decode<Account>(accounts[key]!);
+        const claims = { ...nats, [field]: [...nats[field]!, { ...service, ...more }] };
+        return encodeAccount(name, fromPublic(key), claims, {
+          signer: fromSeed(Buffer.from(seeds.operator)),
+        });
+      };
+      await push([await add(config.applicationAccount!, 'exports', {})]);
+      await push([await add(config.account, 'imports', { account: config.applicationAccount })]);
+    },
     /** Publishes accounts with the imports and exports that 0.4.0 gives them: the first, and none for the system. */
     async publishEarlier(names: readonly AccountName[]) {
       for (const key of names.map((name) => config[name]!)) {

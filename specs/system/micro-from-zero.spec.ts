@@ -92,6 +92,46 @@ test('the first request waits for a pod, and later ones pass no host', async () 
   expect(taken()).toHaveLength(before);
 });
 
+test('a request from another account gets its reply, also while the host replaces its connection', async () => {
+  await spec.nats.importService('orders.>');
+  const other = await spec.nats.admin();
+  await start({ subjects: 'orders.get, orders.slow' }, 2);
+  const sent = headers();
+  sent.append('Echo', 'a');
+  const reply = await other.request('orders.get', 'first', { timeout: 40_000, headers: sent });
+  expect([reply.string(), reply.headers!.values('Echo')]).toEqual(['first', ['a']]);
+
+  const slow = outcome(other.request('orders.slow', '', { timeout: 40_000 }));
+  await until('a host has the request', () => taken().includes('') || undefined);
+  const instance = await spec.nats.direct({ subscribe: ['orders.slow', '$SRV.>'] });
+  const requests = instance.subscribe('orders.slow', { queue: 'q' })[Symbol.asyncIterator]();
+  const stats = JSON.stringify({ id: 'slow', endpoints: [{ subject: 'orders.slow' }] });
+  instance.subscribe('$SRV.STATS.orders', { callback: (_, message) => void message.respond(stats) });
+  const { value: request } = await requests.next();
+  await autoscale({ subjects: 'orders.slow' });
+  await until(
+    'each host has another',
+    () => spec.hosts.every(({ links }) => links.length === 2) || undefined,
+  );
+  for (const { links } of spec.hosts) await links[1]!.bus.flush();
+  // Longer than a connection takes to drain.
+  await clock.sleep(1_200);
+  request.respond('late');
+  expect(await slow).toBe('late');
+});
+
+test("a host's error reaches a private inbox, and no other subject that a caller names", async () => {
+  await start();
+  spec.pods.paused = true;
+  const short = headers();
+  short.set('Troupe-Timeout', '50');
+  const stored = spec.caller.subscribe('payments.new');
+  spec.caller.publish('orders.get', '', { headers: short, reply: 'payments.new' });
+  await untilTaken(1);
+  expect(await ask('orders.get', '', { headers: short, reply: '_INBOX_shop.1', noMux: true })).toBe('504');
+  expect(stored.getReceived()).toBe(0);
+});
+
 test("the pods' statistics decide the replicas", async () => {
   await start();
   await ask('orders.get');

@@ -114,7 +114,7 @@ export function podAccess(account: Account, cluster: string, uid: string): PodAc
 
 /** True if `outer` allows everything that `inner` does, and its pod connects in the same way. */
 export function coversAccess(outer: PodAccess, inner: PodAccess): boolean {
-  const covers = (verb: keyof Permissions) =>
+  const covers = (verb: 'publish' | 'subscribe') =>
     inner[verb].every((subject) => outer[verb].some((wider) => coversSubject(wider, subject)));
   const coversKinds =
     !inner.kinds || (!!outer.kinds && inner.kinds.every((kind) => outer.kinds!.includes(kind)));

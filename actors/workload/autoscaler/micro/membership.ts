@@ -1,6 +1,11 @@
 // A host's membership in the queue groups of one micro service. Its connection may use only that service's subjects.
 // When the credential is half expired or the subjects change, a new connection joins before the previous one leaves.
-import type { ApplicationLink, TakenRequest } from '../../../../messaging/application-account.ts';
+import {
+  type ApplicationLink,
+  isImportedReply,
+  isInbox,
+  type TakenRequest,
+} from '../../../../messaging/application-account.ts';
 import { asTroupeError, errorHeaders } from '../../../../messaging/envelope.ts';
 import type { Bus, Subscription, World } from '../../../../messaging/ports.ts';
 import { grantFrom } from '../../../../schemas/access/nats-grant.ts';
@@ -14,6 +19,8 @@ import { sameJson } from '../../../../schemas/json.ts';
 
 const LIFETIME_MS = 3_600_000;
 const DRAIN_MS = 1_000;
+/** By default, the server accepts the reply to a request of another account for this long. */
+const IMPORT_REPLY_MS = 120_000;
 
 interface Member {
   readonly link: ApplicationLink;
@@ -21,6 +28,8 @@ interface Member {
   readonly renewAt: number;
   readonly subscriptions: Map<QueueSubject, Subscription>;
   isLeaving: boolean;
+  /** Until this monotonic time, replies to requests of other accounts can pass the connection. */
+  repliesUntil: number;
 }
 
 export interface MembershipOptions {
@@ -36,7 +45,7 @@ export class Membership {
   /** The newest is first. */
   private members: Member[] = [];
   private opening: Promise<void> | undefined;
-  private isClosed = false;
+  private readonly closed = new AbortController();
 
   constructor(options: MembershipOptions) {
     this.options = options;
@@ -82,20 +91,24 @@ export class Membership {
   }
 
   republish(request: TakenRequest): void {
-    this.members[0]!.link.republish(request);
+    const member = this.members[0]!;
+    member.link.republish(request);
+    if (isImportedReply(request.reply))
+      member.repliesUntil = this.options.world.clock.monotonic() + IMPORT_REPLY_MS;
   }
 
   /** Like a micro service's own errors, the reply has only headers. */
   refuse({ reply }: TakenRequest, error: TroupeError): void {
     try {
-      if (reply) this.members[0]?.link.bus.publish(reply, new Uint8Array(), errorHeaders(error));
+      if (reply && isInbox(reply))
+        this.members[0]?.link.bus.publish(reply, new Uint8Array(), errorHeaders(error));
     } catch (failure) {
       this.options.world.trace.log('warn', 'failed to reply to a request', { error: String(failure) });
     }
   }
 
   close(): void {
-    this.isClosed = true;
+    this.closed.abort();
     for (const member of this.members) void this.leave(member);
   }
 
@@ -106,8 +119,8 @@ export class Membership {
     const grant = grantFrom((part) => parts[part] ?? [], '');
     const renewAt = world.clock.now() + LIFETIME_MS / 2;
     const link = await world.connectApplication!({ name, grant, lifetimeMs: LIFETIME_MS });
-    if (this.isClosed) return link.bus.close();
-    const member = { link, service, renewAt, subscriptions: new Map(), isLeaving: false };
+    if (this.closed.signal.aborted) return link.bus.close();
+    const member = { link, service, renewAt, subscriptions: new Map(), isLeaving: false, repliesUntil: 0 };
     const previous = this.members;
     this.members = [member, ...previous];
     this.update();
@@ -129,6 +142,9 @@ export class Membership {
     await Promise.race([drained, this.options.world.clock.sleep(DRAIN_MS, done.signal)]);
     done.abort();
     this.members = this.members.filter((one) => one !== member);
+    const { clock } = this.options.world;
+    const leftMs = member.repliesUntil - clock.monotonic();
+    if (leftMs > 0) await clock.sleep(leftMs, this.closed.signal);
     await member.link.bus.close();
   }
 }
