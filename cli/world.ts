@@ -1,7 +1,9 @@
 // The CLI's real adapters: the process's streams, files and signals, and the NATS connection. Commands reach the
 // process only through these.
 
-import { readdir, readFile, stat } from 'node:fs/promises';
+import { readFileUpTo } from '../messaging/system/read-file.ts';
+import { sharedAbortController } from '../messaging/shared-abort.ts';
+import { readdir, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { clientOf } from '../client/index.ts';
 import type { Context } from '../daemon/context.ts';
@@ -23,10 +25,14 @@ import { processInput } from './stdin.ts';
 const CONNECT_TIMEOUT_MS = 5_000;
 /** The maximum size of one object. */
 const MAX_VALUE_BYTES = 1_048_576;
+const READ_FAILURES: Readonly<Record<string, string>> = {
+  ENOENT: 'no such file or directory',
+  TOO_LARGE: 'it has more than 1 MiB',
+};
 
 /** Builds the CLI's dependencies from this process. */
 export function processWorld(version: string): CliWorld {
-  const stop = new AbortController();
+  const stop = sharedAbortController();
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stop.abort());
   const clock = systemClock();
   return {
@@ -78,24 +84,26 @@ function wrapStream(stream: NodeJS.WriteStream, stop: AbortController): Output {
 
 /** Reads a file, or the regular files of a directory. Their size is limited, because they become one object. */
 export async function files(path: string): Promise<{ name: string; bytes: Uint8Array }[]> {
-  const fail = (cause: NodeJS.ErrnoException) => {
-    const reason = cause.code === 'ENOENT' ? 'no such file or directory' : (cause.code ?? cause.message);
-    throw new UsageError(`error reading ${path}: ${reason}`);
-  };
-  const read = async (one: string) => {
-    const { size } = await stat(one);
-    if (size > MAX_VALUE_BYTES) throw new UsageError(`error reading ${one}: it has more than 1 MiB`);
-    return { name: basename(one), bytes: new Uint8Array(await readFile(one)) };
-  };
+  const found: { name: string; bytes: Uint8Array }[] = [];
+  let totalBytes = 0;
   try {
-    if (!(await stat(path)).isDirectory()) return [await read(path)];
-    const entries = await readdir(path, { withFileTypes: true });
-    const names = entries.filter((entry) => entry.isFile()).map(({ name }) => name);
-    return await Promise.all(names.sort().map((name) => read(join(path, name))));
-  } catch (error) {
-    if (error instanceof UsageError) throw error;
-    return fail(error as NodeJS.ErrnoException);
+    for (const file of await regularFiles(path)) {
+      const bytes = new Uint8Array(await readFileUpTo(file, MAX_VALUE_BYTES));
+      totalBytes += bytes.length;
+      if (totalBytes > MAX_VALUE_BYTES) throw new TroupeError('TOO_LARGE', 'the files are too large');
+      found.push({ name: basename(file), bytes });
+    }
+  } catch (cause) {
+    const { code = '', message } = cause as NodeJS.ErrnoException;
+    throw new UsageError(`error reading ${path}: ${READ_FAILURES[code] ?? (code || message)}`);
   }
+  return found;
+}
+
+async function regularFiles(path: string): Promise<string[]> {
+  if (!(await stat(path)).isDirectory()) return [path];
+  const entries = await readdir(path, { withFileTypes: true });
+  return entries.flatMap((entry) => (entry.isFile() ? join(path, entry.name) : [])).sort();
 }
 
 /** Reads the manifest files that one `-f` names. */

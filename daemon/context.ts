@@ -3,16 +3,18 @@
 // it.
 
 import { existsSync, readFileSync, statSync } from 'node:fs';
-import { mkdir, readFile, rm, stat } from 'node:fs/promises';
+import { mkdir, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import {
   checkNatsSettings,
+  MAX_SETTING_BYTES,
   mergeSettings,
   type NatsSettings,
   pickSettings,
   readCaFile,
 } from '../messaging/nats/settings.ts';
 import { writeDurably } from '../messaging/nats-server/durable-file.ts';
+import { readFileUpToSync } from '../messaging/system/read-file.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { absolutePath, loadNatsContext, type NatsContext, natsEnvironment } from './nats-context.ts';
 
@@ -70,12 +72,13 @@ export async function loadContext(path: string): Promise<Context | undefined> {
     if ((found.mode & 0o077) !== 0) {
       throw new TroupeError('SETUP', `the context file ${path} can be read by others: chmod 600 ${path}`);
     }
-    text = await readFile(path, 'utf8');
+    text = readFileUpToSync(path, MAX_SETTING_BYTES).toString();
   } catch (error) {
-    if (error instanceof TroupeError) throw error;
-    const { code } = error as NodeJS.ErrnoException;
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (code === 'SETUP') throw error;
     if (code === 'ENOENT' || code === 'ENOTDIR') return undefined;
-    throw new TroupeError('SETUP', `the context file ${path} cannot be read: ${code}`, { cause: error });
+    const reason = code === 'TOO_LARGE' ? message : code;
+    throw new TroupeError('SETUP', `the context file ${path} cannot be read: ${reason}`, { cause: error });
   }
   return parseContext(text, path);
 }

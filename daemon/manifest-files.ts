@@ -1,6 +1,8 @@
 // Reads the manifest files at a path, for the `-f` of a command and for `startLab`.
-import { readdir, readFile, stat } from 'node:fs/promises';
+
+import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { readFileUpTo, readFileUpToSync } from '../messaging/system/read-file.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { MAX_MANIFEST_BYTES } from '../schemas/manifest.ts';
 import { decodeText } from '../schemas/yaml/encoding.ts';
@@ -24,7 +26,10 @@ export async function readManifestFiles(path: string, recursive: boolean): Promi
     const text = 'error reading';
     throw new UsageError(`${text} [${path}]: recognized file extensions are [.json .yaml .yml]`);
   }
-  return Promise.all(files.map(async (name) => sourceOf(name, await readBytes(name))));
+  // One at a time, because a directory can have more files than a process may open.
+  const sources: ManifestFile[] = [];
+  for (const name of files) sources.push(sourceOf(name, await readBytes(name)));
+  return sources;
 }
 
 /** Decodes the text lazily, so that a file in the wrong encoding does not prevent the others from being read. */
@@ -50,14 +55,16 @@ async function listManifestFiles(directory: string, recursive: boolean): Promise
 }
 
 async function readBytes(path: string): Promise<Uint8Array> {
-  const { size } = await stat(path);
-  if (size > MAX_MANIFEST_BYTES) {
-    const text = `the file has ${size} bytes; the limit is ${MAX_MANIFEST_BYTES}`;
-    throw new TroupeError('TOO_LARGE', `error parsing ${path}: ${text}`);
-  }
   try {
-    return await readFile(path);
+    return await readFileUpTo(path, MAX_MANIFEST_BYTES);
   } catch (cause) {
-    throw new UsageError(`open ${path}: ${(cause as NodeJS.ErrnoException).code}`);
+    const { code, message } = cause as NodeJS.ErrnoException;
+    if (code === 'TOO_LARGE') throw new TroupeError('TOO_LARGE', `error parsing ${path}: ${message}`);
+    throw new UsageError(`open ${path}: ${code}`);
   }
+}
+
+/** The text of a file that a step of a scenario names. Errors: `TOO_LARGE`, and those of `open` and `read`. */
+export function readStepFile(path: string, name = path): string {
+  return decodeText(readFileUpToSync(path, MAX_MANIFEST_BYTES), name);
 }

@@ -1,5 +1,8 @@
 // `troupe delete`: deletes objects and, by default, waits until they are removed.
+
 import type { Client, DeleteOptions } from '../../client/index.ts';
+import { combineSignals } from '../../client/signals.ts';
+import { inParallel } from '../../messaging/parallel.ts';
 import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import { exactPlural } from '../../schemas/kinds.ts';
@@ -10,6 +13,7 @@ import { checkNamespace, type FileOptions, forEachManifest } from '../manifests.
 import { parseOutputFormat, typeName } from '../print/output.ts';
 import { parseDuration } from '../print/time.ts';
 import { withProgress } from '../progress.ts';
+import { waitForRemoval } from '../removal.ts';
 import { clientPath, discoverSelections, type Selection } from '../resources.ts';
 import type { Session } from '../session.ts';
 
@@ -26,6 +30,9 @@ interface DeleteCommandOptions extends FileOptions {
   readonly output?: string;
   readonly cascade?: string;
 }
+
+/** Each object needs a watch, and a host limits the watches of a user. */
+const MAX_WATCHES = 16;
 
 interface Target {
   readonly kind: Kind;
@@ -255,46 +262,23 @@ class Deletion {
       const more = waiting.size > 1 ? ` and ${waiting.size - 1} more` : '';
       return `waiting for ${first?.kind.singular} "${first?.name}"${more} to terminate`;
     };
-    const all = Promise.all(
-      this.#terminating.map(async (target) => {
-        await this.#waitForRemoval(target);
-        waiting.delete(target);
-      }),
-    );
-    await withProgress(this.#session, progressText, all);
-  }
-
-  async #waitForRemoval({
-    kind,
-    namespace,
-    name,
-    uid,
-  }: Target & { readonly uid: string | undefined }): Promise<void> {
     const { clock, io } = this.#session;
     const { timeoutMs } = this.#settings;
-    const ended = new AbortController();
-    const end = () => ended.abort();
-    if (io.signal.aborted) end();
-    io.signal.addEventListener('abort', end);
-    const timer = timeoutMs > 0 ? clock.after(timeoutMs, end) : undefined;
-    const criteria = {
-      namespace: kind.namespaced ? namespace : undefined,
-      fieldSelector: `metadata.name=${name}`,
-      signal: ended.signal,
-    };
-    let exists = false;
+    const expired = new AbortController();
+    const timer = timeoutMs > 0 ? clock.after(timeoutMs, () => expired.abort()) : undefined;
+    const { signal, release } = combineSignals(io.signal, expired.signal);
+    const all = inParallel(this.#terminating, MAX_WATCHES, async (target) => {
+      const { kind, name } = target;
+      const object = { ...target, namespace: kind.namespaced ? target.namespace : undefined };
+      if (await waitForRemoval(this.#client, exactPlural(kind), object, signal)) waiting.delete(target);
+      else if (io.signal.aborted) throw this.#session.interrupted();
+      else throw new UsageError(`timed out waiting for the condition on ${kind.plural}/${name}`);
+    });
     try {
-      for await (const { type, object } of this.#client.watch(exactPlural(kind), criteria)) {
-        if (type === 'BOOKMARK' ? !exists : object.metadata.name === name) {
-          if (type === 'BOOKMARK' || type === 'DELETED' || object.metadata.uid !== uid) return;
-          exists = true;
-        }
-      }
+      await withProgress(this.#session, progressText, all);
     } finally {
       timer?.cancel();
-      io.signal.removeEventListener('abort', end);
+      release();
     }
-    if (io.signal.aborted) throw this.#session.interrupted();
-    throw new UsageError(`timed out waiting for the condition on ${kind.plural}/${name}`);
   }
 }

@@ -4,6 +4,7 @@
 import { forwardConnection } from '../../client/forward/connection.ts';
 import { listenAt, type PortListener } from '../../client/forward/listen.ts';
 import type { Client } from '../../client/index.ts';
+import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
@@ -56,7 +57,7 @@ export const command: CommandDefinition<ForwardFlags> = {
       throw new UsageError(`unable to forward port because pod is not running. Current status=${phase}`);
     }
     const pairs = parsePortPairs(service ? translateServicePorts(specs, service, pod) : specs, pod);
-    const stopped = new AbortController();
+    const stopped = sharedAbortController();
     const stop = () => stopped.abort();
     session.io.signal.addEventListener('abort', stop);
     const listeners: PortListener[] = [];

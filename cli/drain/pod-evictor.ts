@@ -3,10 +3,12 @@
 
 import type { Client } from '../../client/index.ts';
 import { poll } from '../../messaging/retry.ts';
+import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { goDuration } from '../../schemas/time.ts';
 import { markDryRun } from '../change/dry-run.ts';
+import { waitForRemoval } from '../removal.ts';
 import type { Session } from '../session.ts';
 
 export interface PodEvictorOptions {
@@ -34,7 +36,7 @@ export class PodEvictor {
 
   /** Resolves to the error messages once all pods are deleted or the timeout expires. */
   async evictAll(pods: readonly Pod[]): Promise<string[]> {
-    const cancelled = new AbortController();
+    const cancelled = sharedAbortController();
     const { session, timeoutMs } = this.options;
     const end = () => cancelled.abort();
     session.io.signal.addEventListener('abort', end);
@@ -53,7 +55,7 @@ export class PodEvictor {
 
   /** Resolves to false if the timeout expires before the pod is deleted. */
   private async evictPod(pod: Pod, signal: AbortSignal): Promise<boolean> {
-    const { session, dryRun, useEvictionApi } = this.options;
+    const { client, session, dryRun, useEvictionApi } = this.options;
     const { name, namespace } = pod.metadata;
     const outcome = await poll({ clock: session.clock, delayMs: RETRY_MS }, signal, async () => {
       const line = `${useEvictionApi ? 'evicting' : 'deleting'} pod ${namespace}/${name}`;
@@ -69,7 +71,11 @@ export class PodEvictor {
       }
     });
     if (dryRun) return true;
-    if (outcome !== 'gone' && (signal.aborted || !(await this.waitForDeletion(pod, signal)))) return false;
+    if (
+      outcome !== 'gone' &&
+      (signal.aborted || !(await waitForRemoval(client, 'pods', pod.metadata, signal)))
+    )
+      return false;
     session.print(`pod/${name} ${useEvictionApi ? 'evicted' : 'deleted'}`);
     return true;
   }
@@ -91,18 +97,5 @@ export class PodEvictor {
       if (hasCode(error, 'NOT_FOUND', 'CONFLICT')) return false;
       throw error;
     }
-  }
-
-  private async waitForDeletion({ metadata }: Pod, signal: AbortSignal): Promise<boolean> {
-    const { client } = this.options;
-    const { name, namespace, uid } = metadata;
-    let exists = false;
-    const criteria = { namespace, fieldSelector: `metadata.name=${name}`, signal };
-    for await (const { type, object } of client.watch('pods', criteria)) {
-      if (type === 'BOOKMARK' ? exists : object.metadata.name !== name) continue;
-      if (type === 'BOOKMARK' || type === 'DELETED' || object.metadata.uid !== uid) return true;
-      exists = true;
-    }
-    return false;
   }
 }

@@ -1,6 +1,7 @@
 // Reads the manifests and the scenario of a run, and adds file and line to errors that the run finds in them.
-import { readFileSync } from 'node:fs';
+
 import { dirname, resolve } from 'node:path';
+import { readStepFile } from '../../daemon/manifest-files.ts';
 import { readManifests, withNamespace, withNamespaces } from '../../lab/check/input.ts';
 import { stubsFor } from '../../lab/check/stubs.ts';
 import { isInstalled } from '../../lab/engine/hooks.ts';
@@ -12,7 +13,6 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { BUILT_IN } from '../../schemas/kinds.ts';
 import { locate, type Manifest } from '../../schemas/manifest.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { decodeText } from '../../schemas/yaml/encoding.ts';
 import { UsageError } from '../errors.ts';
 import { checkNamespace } from '../manifests.ts';
 import type { Session } from '../session.ts';
@@ -113,7 +113,7 @@ async function readScenario(
   if (!source || others.length > 0)
     throw new UsageError(`--scenario must be a file, but "${path}" is a directory`);
   const { text, name } = source;
-  const readFile = (file: string): string => decodeText(readFileSync(resolve(dirname(name), file)), file);
+  const readFile = (file: string): string => readStepFile(resolve(dirname(name), file), file);
   return parseScenarioFile(text, name, { readFile, ...options, defaultProfile }, flags.world ?? 'simulation');
 }
 

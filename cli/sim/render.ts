@@ -1,6 +1,7 @@
 // Renders Helm charts and kustomizations with the user's `helm` and `kubectl`.
+
 import { existsSync, statSync } from 'node:fs';
-import { mkdtemp, readFile, realpath, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, realpath, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { parse } from 'yaml';
@@ -9,8 +10,10 @@ import type { InputOptions, Located, Source } from '../../lab/check/input.ts';
 import { withField } from '../../lab/check/patch.ts';
 import { asReleased } from '../../lab/engine/helm-apply.ts';
 import { runTool } from '../../lab/registry/tool.ts';
+import { readFileUpToSync } from '../../messaging/system/read-file.ts';
 import { BUILT_IN } from '../../schemas/kinds.ts';
 import type { Manifest } from '../../schemas/manifest.ts';
+import { MAX_MANIFEST_BYTES } from '../../schemas/manifest.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { UsageError } from '../errors.ts';
 import type { Io } from '../io.ts';
@@ -122,7 +125,7 @@ async function renderChart(io: RenderIo, chart: string, options: RenderOptions):
     await using answered = await copyForUpgrade(chart, options.upgrade === 'next', io.env);
     const objects = [...own.map((one) => asReleased(one, release, namespace)), ...derived];
     const isAnswered = await answered.answerLookups(objects);
-    const given = await Promise.all(values.filter(existsSync).map((file) => readFile(file, 'utf8')));
+    const given = values.filter(existsSync).map((file) => String(readFileUpToSync(file, MAX_MANIFEST_BYTES)));
     return {
       upgradeText: await render('--is-upgrade', answered.path, `${chart} for an upgrade`),
       lookups: isAnswered && ![...given, ...set].some(callsLookup) ? 'answered' : 'unanswered',

@@ -1,9 +1,10 @@
 // `troupe sim replay`: repeats the run in a replay file and compares its trace with the recorded one.
-import { readFile } from 'node:fs/promises';
+
 import type { ReplayFile, SimResult } from '../../lab/engine/result.ts';
 import { singleRunOutcome } from '../../lab/reports/build.ts';
 import type { Report } from '../../lab/reports/report.ts';
 import type { Outcome } from '../../lab/reports/test-error.ts';
+import { readFileUpTo } from '../../messaging/system/read-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
@@ -50,12 +51,15 @@ export async function repeatRun(
   return { file, result: result! };
 }
 
+/** Half of the longest string that Node.js can hold. */
+const MAX_REPLAY_BYTES = 256 * 1024 * 1024;
+
 async function readReplay(path: string): Promise<ReplayFile> {
-  const text = await readFile(path, 'utf8').catch((error: Error) => {
+  const bytes = await readFileUpTo(path, MAX_REPLAY_BYTES).catch((error: Error) => {
     throw new UsageError(`cannot read ${path}: ${error.message}`);
   });
   try {
-    const file = JSON.parse(text) as ReplayFile;
+    const file = JSON.parse(bytes.toString()) as ReplayFile;
     const lists = [
       file.objects,
       file.skip,

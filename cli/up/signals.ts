@@ -1,6 +1,8 @@
 // An abort signal for commands that must clean up. It follows the command's own signal and also fires on SIGHUP. A
 // second Ctrl-C does not end the process, because that would leave the cleanup incomplete.
+
 import type { Clock } from '../../messaging/ports.ts';
+import { sharedAbortController } from '../../messaging/shared-abort.ts';
 
 /** npm and sudo forward a Ctrl-C that the terminal has already delivered. */
 const DUPLICATE_MS = 1_000;
@@ -13,7 +15,7 @@ export interface CleanupGuard {
 
 /** `repeated` is called for each further signal during cleanup. */
 export function guardCleanup(signal: AbortSignal, repeated: () => void): CleanupGuard {
-  const controller = new AbortController();
+  const controller = sharedAbortController();
   const abort = () => controller.abort();
   if (signal.aborted) abort();
   signal.addEventListener('abort', abort);

@@ -1,9 +1,11 @@
 // The settings of an audit log, as `startCluster` takes them and as a plan stores them.
-import { readFileSync } from 'node:fs';
+
 import type { AuditEvent } from '../../actors/access/audit/event.ts';
 import type { AuditPolicy } from '../../actors/access/audit/policy.ts';
 import { checkedPolicy, parsePolicy } from '../../actors/access/audit/read-policy.ts';
+import { readFileUpToSync } from '../../messaging/system/read-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { MAX_MANIFEST_BYTES } from '../../schemas/manifest.ts';
 import { described, fields, integer, ofType, type Rule, refuse, text } from '../../schemas/options.ts';
 
 export const DEFAULT_MAX_SIZE_MB = 100;
@@ -50,11 +52,11 @@ export const AUDIT_OPTIONS: Rule = described(FIELDS, (value, path, findings) => 
   return options;
 });
 
-/** Errors: `BAD_REQUEST`, `TOO_LARGE`. */
+/** Errors: `BAD_REQUEST`. */
 export function readPolicyFile(file: string): AuditPolicy {
   let bytes: Buffer;
   try {
-    bytes = readFileSync(file);
+    bytes = readFileUpToSync(file, MAX_MANIFEST_BYTES);
   } catch (cause) {
     throw new TroupeError(
       'BAD_REQUEST',

@@ -1,8 +1,10 @@
 // The file in which a user completes the samples that `explore` cannot generate. Its keys are `Kind.type` for the
 // fields of an event, and `Kind` for an input.
-import { readFile } from 'node:fs/promises';
+
 import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
+import { readFileUpTo } from '../../messaging/system/read-file.ts';
 import { isPlainObject } from '../../schemas/json.ts';
+import { MAX_MANIFEST_BYTES } from '../../schemas/manifest.ts';
 import { refuse } from '../../schemas/options.ts';
 
 export const PLACEHOLDER = '<TODO>';
@@ -39,7 +41,7 @@ export async function addPlaceholders(
 async function contentOf(file: string): Promise<Record<string, object[]>> {
   let content: unknown;
   try {
-    const bytes = await readFile(file);
+    const bytes = await readFileUpTo(file, MAX_MANIFEST_BYTES);
     const encoding = bytes[0] === 0xff ? 'utf-16le' : 'utf-8';
     content = JSON.parse(new TextDecoder(encoding, { fatal: true }).decode(bytes).trim() || '{}');
   } catch (error) {

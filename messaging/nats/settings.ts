@@ -1,7 +1,8 @@
 // The connection settings that users supply, shared by the library, the command line and the context file.
-import { readFileSync } from 'node:fs';
+
 import { unescape as percentDecode } from 'node:querystring';
 import { TroupeError } from '../../schemas/errors.ts';
+import { readFileUpToSync } from '../system/read-file.ts';
 
 export interface NatsSettings {
   /** Troupe logs in as this user, with the password in `pass`. Default: none. */
@@ -102,15 +103,19 @@ export function parseServerUrl(url: string): { address: string; login: NatsSetti
   return { address: scheme + host, login };
 }
 
+/** The limit for a file of credentials, certificates or connection settings. A system's whole CA bundle fits. */
+export const MAX_SETTING_BYTES = 4 * 1024 * 1024;
+
 /** Reads a file that a setting names. Errors: `SETUP`. */
 export function readSettingFile(path: string, what: string): string {
   // The error below would print a secret that was passed in place of its path.
   if (/-----BEGIN|SU[A-Z2-7]{56}/.test(path))
     throw new TroupeError('SETUP', `expected the path of the ${what}, not the content`);
   try {
-    return readFileSync(path, 'utf8');
+    return readFileUpToSync(path, MAX_SETTING_BYTES).toString();
   } catch (cause) {
-    throw new TroupeError('SETUP', `cannot read the ${what} in ${path}`, { cause });
+    const reason = cause instanceof TroupeError ? `: ${cause.message}` : '';
+    throw new TroupeError('SETUP', `cannot read the ${what} in ${path}${reason}`, { cause });
   }
 }
 

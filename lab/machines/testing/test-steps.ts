@@ -1,12 +1,11 @@
 // Runs the steps that a test passes to `lab.inject` and `lab.run`. Each is parsed like a step of a scenario file, and
 // runs in a fault phase of its own, so that ending the phase heals only that step.
-import { readFileSync } from 'node:fs';
+import { readStepFile } from '../../../daemon/manifest-files.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { causesText, Findings } from '../../../schemas/findings.ts';
 import { BUILT_IN } from '../../../schemas/kinds.ts';
-import { decodeText } from '../../../schemas/yaml/encoding.ts';
 import { convergenceProblem } from '../../engine/convergence.ts';
 import { checkReferences, invalidField } from '../../engine/input-errors.ts';
 import type { JobWatch } from '../../engine/jobs.ts';
@@ -30,7 +29,7 @@ import type { InjectedFault } from './types.ts';
 /** `inject` waits this long for a target to enter its `state`. */
 const STATE_WAIT_MS = 120_000;
 
-const readStep = stepReader((file) => decodeText(readFileSync(file), file));
+const readStep = stepReader((file) => readStepFile(file));
 
 export interface TestStepsOptions {
   readonly world: LabWorld & { hasHit(stepId: string): Promise<boolean> };

@@ -1,7 +1,10 @@
 import { mkdir, mkdtemp, rm, symlink, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { sources } from '../../../cli/world.ts';
+import { files, sources } from '../../../cli/world.ts';
+import { readPolicyFile } from '../../../daemon/audit/options.ts';
+import { readStepFile } from '../../../daemon/manifest-files.ts';
+import { readSettingFile } from '../../../messaging/nats/settings.ts';
 
 let root: string;
 beforeEach(async () => {
@@ -40,12 +43,29 @@ test('the error for a missing file or an empty directory names the path', async 
   );
 });
 
-test('rejects an oversized file without reading it', async () => {
+test('rejects an oversized file', async () => {
   const path = join(root, 'huge.yaml');
   await writeFile(path, '');
   await truncate(path, 9 * 1024 * 1024);
   await expect(sources(path, false)).rejects.toMatchObject({
     code: 'TOO_LARGE',
-    message: `error parsing ${path}: the file has 9437184 bytes; the limit is 8388608`,
+    message: `error parsing ${path}: the file has more than 8 MiB`,
   });
+});
+
+test.each([
+  ['a manifest', (path: string) => sources(path, false), 8],
+  ['a value', files, 1],
+  ['the file of a step', readStepFile, 8],
+  ['an audit policy', readPolicyFile, 8],
+  ['credentials', (path: string) => readSettingFile(path, 'credentials'), 4],
+])('%s without an end is refused at its limit', async (_, read, mebibytes) => {
+  await expect(async () => read('/dev/zero')).rejects.toThrow(`has more than ${mebibytes} MiB`);
+});
+
+test("the limit of a value holds for a directory's files together", async () => {
+  await truncate(join(root, 'a.yaml'), 1024 * 1024 - 3);
+  expect((await files(root)).map(({ name }) => name)).toEqual(['a.yaml', 'b.yml', 'notes.txt']);
+  await writeFile(join(root, 'one-more'), 'x');
+  await expect(files(root)).rejects.toThrow(`error reading ${root}: it has more than 1 MiB`);
 });
