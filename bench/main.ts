@@ -1,4 +1,5 @@
 // `npm run bench [-- NAME…]`: runs the named benchmarks, or all, and prints one tab-separated line per figure.
+
 import { ageing } from './ageing.ts';
 import { bulk } from './bulk.ts';
 import { coldStart } from './cold-start.ts';
@@ -24,6 +25,7 @@ import { simNats } from './sim-nats.ts';
 import { snapshotPause } from './snapshot-pause.ts';
 import { streamWrites } from './stream-writes.ts';
 import { versusKubernetes } from './versus/index.ts';
+import { versusApi } from './versus/requests/index.ts';
 import { versusKubelet, versusStart } from './versus-node/index.ts';
 
 const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<Figure>>> = {
@@ -32,6 +34,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   'versus-start': versusStart,
   'versus-kubelet': versusKubelet,
   'versus-kubernetes': versusKubernetes,
+  'versus-api': versusApi,
   'versus-restate': () => versusRestate(1),
   'versus-restate-replicated': () => versusRestate(3),
   'host-scaling': hostScaling,

@@ -2,9 +2,9 @@
 // nats-server, whose Debian 12 version can leave a bucket's replicas diverged after a partition. They are copied into
 // node_modules/.cache, so nothing is installed.
 //
-// kubectl comes from conda-forge, which keeps every version, and nats-server 2.10 from Debian 13. Neither has containerd
-// 2 or a later nats-server, so those come from Debian 14, whose versions can change until its release. apt uses the
-// server and keys of the machine's own sources, with temporary lists and caches.
+// kubectl comes from conda-forge, which keeps every version, and nats-server 2.10 and the benchmarks' etcd from Debian
+// 13. Neither has containerd 2 or a later nats-server, so those come from Debian 14, whose versions can change until its
+// release. apt uses the server and keys of the machine's own sources, with temporary lists and caches.
 import { randomUUID } from 'node:crypto';
 import {
   chmodSync,
@@ -46,6 +46,14 @@ const CONTAINERD = {
   ask: ['--version'],
   tested: ['2.1'],
   setting: 'CONTAINERD_2',
+};
+const ETCD = {
+  name: 'etcd',
+  package: 'etcd-server',
+  path: 'usr/bin/etcd',
+  ask: ['--version'],
+  tested: ['3.5'],
+  setting: 'ETCD',
 };
 const KUBECTL = { name: 'kubectl', ask: ['version', '--client'], tested: ['1.34'], setting: 'KUBECTL' };
 
@@ -97,11 +105,19 @@ async function ensureKubectl(cache) {
 }
 
 /** Resolves to the `path` of NATS_SERVER or else of Debian 13's nats-server, and to `why` it is missing, if it is. */
-export async function ensureStableServer(root) {
+export function ensureStableServer(root) {
+  return ensureStable(root, { ...NATS_SERVER, tested: ['2.10'] });
+}
+
+/** The same for ETCD. */
+export function ensureEtcd(root) {
+  return ensureStable(root, ETCD);
+}
+
+async function ensureStable(root, program) {
   const cache = join(root, 'node_modules/.cache/trixie');
-  const server = { ...NATS_SERVER, tested: ['2.10'] };
-  const why = await ensure([server], 'trixie', cache);
-  return { path: process.env.NATS_SERVER || join(cache, server.name), why };
+  const why = await ensure([program], 'trixie', cache);
+  return { path: process.env[program.setting] || join(cache, program.name), why };
 }
 
 async function ensure(programs, suite, cache) {
@@ -151,7 +167,7 @@ async function fetchInto(directory, programs, suite) {
   if (!options) return `no source in ${APT} names this Debian`;
   const runOptions = { quiet: true, cwd: directory, boundMs: TIMEOUT_MS, env: { LC_ALL: 'C' } };
   const update = await run('apt-get', ['update', ...options], runOptions);
-  const names = programs.map(({ name }) => name);
+  const names = programs.map((program) => program.package ?? program.name);
   const download = await run('apt-get', ['download', ...options, ...names], runOptions);
   const archives = readdirSync(directory).filter((name) => name.endsWith('.deb'));
   if (download.code !== 0 || archives.length < programs.length)

@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { groupBy } from '../../schemas/group-by.ts';
 import { type Figure, rounded } from '../figures.ts';
-import { pathOf } from '../versus/kubernetes.ts';
+import { pathOf } from '../versus/programs.ts';
 import { runIsolated } from './computer.ts';
 import { KUBERNETES_PROGRAMS } from './kubernetes.ts';
 import { selectedLoads } from './loads.ts';

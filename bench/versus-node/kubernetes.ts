@@ -1,5 +1,6 @@
 // Kubernetes with one real node. Troupe's drivers set up its containerd and CNI, so both sides have the same settings.
 // It changes mounts and network settings, and must run only on the isolated computer.
+
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
@@ -11,10 +12,10 @@ import { startContainerd } from '../../drivers/runtime/containerd/containerd.ts'
 import { loadCriProtocol } from '../../drivers/runtime/cri/cri.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import { startApiServer } from '../versus/api-server.ts';
-import { CONTROLLER, pathOf } from '../versus/kubernetes.ts';
+import { CONTROL_PLANE, CONTROLLER } from '../versus/kubernetes.ts';
+import { pathOf } from '../versus/programs.ts';
 import { ADDRESS } from './computer.ts';
 
-export const CONTROL_PLANE = ['etcd', 'kube-apiserver', 'kube-scheduler', 'kube-controller-manager'];
 export const KUBERNETES_PROGRAMS = [...CONTROL_PLANE, 'kubelet', 'kube-proxy', 'coredns'];
 
 /** kubelet would write these for the whole kernel. It gets files that already have its values. */

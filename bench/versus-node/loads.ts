@@ -17,6 +17,9 @@ const RELIST_MS = 1_000;
 const LOCAL_PORT = 8080;
 const DOWNLOAD_BYTES = 64 * 2 ** 20;
 const DOWNLOADS = 7;
+const REQUESTS = 51;
+/** A request does not wait for the end of the connection before it. */
+const REQUEST_PAUSE_MS = 40;
 
 /** In the order in which they run. The last one leaves its pods. */
 export const LOADS: Readonly<Record<string, (cluster: Cluster) => Promise<Figure[]>>> = {
@@ -71,30 +74,34 @@ async function portForward(cluster: Cluster): Promise<Figure[]> {
   const forward = cluster.kubectl('port-forward', CLIENT, `${LOCAL_PORT}:80`);
   await once(forward.stdout, 'data');
   const cpuSince = startCpuMeter();
-  const ms = await medianMs(DOWNLOADS, download);
+  const ms = await medianMs(DOWNLOADS, () => download(DOWNLOAD_BYTES));
+  const cpu = cpuSince('port-forward', (DOWNLOADS * DOWNLOAD_BYTES) / 1e6, 'MB');
+  const requestMs = await medianMs(REQUESTS, () => download(0), REQUEST_PAUSE_MS);
   forward.kill();
   return [
     { name: 'port-forward', value: DOWNLOAD_BYTES / ms / 1_000, unit: 'MB/s' },
-    ...cpuSince('port-forward', (DOWNLOADS * DOWNLOAD_BYTES) / 1e6, 'MB'),
+    ...cpu,
+    { name: 'port-forward-request', value: requestMs, unit: 'ms' },
   ];
 }
 
+const buffer = Buffer.alloc(2 ** 20);
+
 /** Reads into one buffer, so that collecting garbage here takes no CPU time from the side. */
-function download(): Promise<void> {
-  const buffer = Buffer.alloc(2 ** 20);
+function download(sizeBytes: number): Promise<void> {
   let received: number | undefined;
   return new Promise((resolve, reject) => {
     const callback = (bytes: number): boolean => {
       // The server sends its headers in one write.
       received ??= -(buffer.indexOf('\r\n\r\n') + 4);
       received += bytes;
-      if (received === DOWNLOAD_BYTES) resolve();
+      if (received === sizeBytes) resolve();
       return true;
     };
     connect({ host: '127.0.0.1', port: LOCAL_PORT, onread: { buffer, callback } })
       .on('error', reject)
-      .on('close', () => reject(new Error(`received ${received} of ${DOWNLOAD_BYTES} bytes`)))
-      .write(`GET /${DOWNLOAD_BYTES / 2 ** 20} HTTP/1.0\r\n\r\n`);
+      .on('close', () => reject(new Error(`received ${received} of ${sizeBytes} bytes`)))
+      .write(`GET /${sizeBytes / 2 ** 20} HTTP/1.0\r\n\r\n`);
   });
 }
 

@@ -1,5 +1,6 @@
 // The CPU time and memory of a side. Every process of the PID namespace counts, detached or not, except this one and
 // kubectl.
+
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { getPriority } from 'node:os';
@@ -7,8 +8,9 @@ import { basename, resolve } from 'node:path';
 import { commandLineOf, roleOfCommandLine } from '../../daemon/supervision/roles.ts';
 import type { Figure } from '../figures.ts';
 import { cpuSeconds } from '../process-usage.ts';
+import { CONTROL_PLANE } from '../versus/kubernetes.ts';
 import { STATE_DIRECTORY } from './computer.ts';
-import { CONTROL_PLANE, KUBERNETES_PROGRAMS } from './kubernetes.ts';
+import { KUBERNETES_PROGRAMS } from './kubernetes.ts';
 
 /** `node` includes the proxy and DNS. `runtime` is the rest: containerd, its shims and plugins, and the pods. */
 const PARTS = ['control-plane', 'node', 'runtime'] as const;

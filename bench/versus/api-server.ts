@@ -36,6 +36,10 @@ export interface ApiServer {
    * command that executes its arguments.
    */
   start(program: string, flags: Readonly<Record<string, unknown>>, launcher?: readonly string[]): number;
+  /** Kills every program, and keeps the data. */
+  kill(): Promise<void>;
+  /** Starts etcd and kube-apiserver after `kill`, and resolves to their process IDs when the API is ready. */
+  startAgain(): Promise<readonly number[]>;
   /** Terminates every program and deletes the data. */
   stop(): void;
 }
@@ -46,8 +50,13 @@ export async function startApiServer(
 ): Promise<ApiServer> {
   const cwd = mkdtempSync(join(tmpdir(), 'troupe-apiserver-'));
   const children: ChildProcess[] = [];
+  const kill = async (): Promise<void> => {
+    const killed = children.splice(0).reverse();
+    for (const child of killed) child.removeAllListeners('exit').kill('SIGKILL');
+    await Promise.all(killed.map((child) => once(child, 'exit')));
+  };
   const stop = (): void => {
-    for (const child of children.splice(0).reverse()) child.removeAllListeners('exit').kill('SIGKILL');
+    void kill();
     rmSync(cwd, { recursive: true, force: true, maxRetries: 5 });
   };
   process.once('exit', stop);
@@ -75,21 +84,34 @@ export async function startApiServer(
   const endpoint = { port, ca, cert: administrator.certificate, key: administrator.key };
   const api = new Api(endpoint);
   const etcd = `http://127.0.0.1:${etcdPort}`;
-  const pids = [
-    start('etcd', {
-      'listen-client-urls': etcd,
-      'advertise-client-urls': etcd,
-      'listen-peer-urls': `http://127.0.0.1:${peerPort}`,
-    }),
-    start('kube-apiserver', { 'etcd-servers': etcd, 'secure-port': port, ...API_SERVER, ...extraFlags }),
-  ];
-  await untilAccepted(() => api.send('GET', '/api/v1/namespaces/kube-node-lease'));
-  await untilAccepted(() => api.send('GET', '/readyz'));
+  const startServers = async (): Promise<number[]> => {
+    const pids = [
+      start('etcd', {
+        'listen-client-urls': etcd,
+        'advertise-client-urls': etcd,
+        'listen-peer-urls': `http://127.0.0.1:${peerPort}`,
+      }),
+      start('kube-apiserver', { 'etcd-servers': etcd, 'secure-port': port, ...API_SERVER, ...extraFlags }),
+    ];
+    await untilAccepted(() => api.send('GET', '/api/v1/namespaces/kube-node-lease'));
+    await untilAccepted(() => api.send('GET', '/readyz'));
+    return pids;
+  };
+  const pids = await startServers();
   const close = (): void => {
     api.close();
     stop();
   };
-  return { api, endpoint, kubeconfig: join(cwd, 'kubeconfig'), pids, start, stop: close };
+  return {
+    api,
+    endpoint,
+    kubeconfig: join(cwd, 'kubeconfig'),
+    pids,
+    start,
+    kill,
+    startAgain: startServers,
+    stop: close,
+  };
 }
 
 async function freePorts(count: number): Promise<number[]> {

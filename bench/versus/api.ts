@@ -36,21 +36,23 @@ export interface Item {
   readonly status?: Readonly<Record<string, unknown>>;
 }
 
+export type Headers = Readonly<Record<string, string>>;
+
 export class Api {
   readonly #client: Http2Client;
 
-  constructor({ port, ...tls }: Endpoint) {
+  constructor({ port, ...tls }: Pick<Endpoint, 'port' | 'ca'> & Partial<Endpoint>) {
     this.#client = new Http2Client(`https://127.0.0.1:${port}`, createSecureContext(tls));
   }
 
   /** The response body. Throws unless the status is 2xx. */
-  async send(method: string, path: string, body?: object): Promise<Buffer> {
-    return bodyOf(await this.open(method, path, body));
+  async send(method: string, path: string, body?: object, headers?: Headers): Promise<Buffer> {
+    return bodyOf(await this.open(method, path, body, headers));
   }
 
-  async open(method: string, path: string, body?: object): Promise<Http2Response> {
+  async open(method: string, path: string, body?: object, headers?: Headers): Promise<Http2Response> {
     const type = method === 'PATCH' ? 'merge-patch+json' : 'json';
-    const response = await this.exchange(method, path, type, body);
+    const response = await this.exchange(method, path, type, body, headers);
     if (response.statusCode < 300) return response;
     const { statusCode } = response;
     throw Object.assign(new Error(`${method} ${path}: ${statusCode} ${await bodyOf(response)}`), {

@@ -13,7 +13,8 @@ const now = (): string => new Date().toISOString().replace('Z', '000Z');
 const condition = (type: string): object => ({ type, status: 'True', lastTransitionTime: now() });
 process.once('disconnect', () => process.exit(1));
 
-await repeat(NODES, 8, async (index) => {
+// After a restart of the control plane, the nodes exist.
+await repeat(process.argv.includes('registered') ? 0 : NODES, 8, async (index) => {
   const name = `n${index}`;
   const capacity = { cpu: '8', memory: '32Gi', pods: '110' };
   const status = { capacity, allocatable: capacity, conditions: [condition('Ready')] };

@@ -1,10 +1,13 @@
 // A Kubernetes control plane on loopback: etcd, kube-apiserver with RBAC, the scheduler and the controller manager.
-import { execFileSync, fork } from 'node:child_process';
+
+import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
-import { nextChildMessage } from '../testbed.ts';
+import { nextChildMessage, terminateChild } from '../testbed.ts';
 import { startApiServer } from './api-server.ts';
+import { pathOf, versionAt } from './programs.ts';
 import type { Side } from './side.ts';
 
+export const CONTROL_PLANE = ['etcd', 'kube-apiserver', 'kube-scheduler', 'kube-controller-manager'];
 export const CONTROLLER = {
   kubeconfig: 'kubeconfig',
   'kube-api-qps': 5000,
@@ -14,33 +17,41 @@ export const CONTROLLER = {
 };
 
 export async function startKubernetes(): Promise<Side> {
-  const { api, endpoint, pids, start, stop } = await startApiServer(pathOf);
-  const controllers = [start('kube-scheduler', CONTROLLER), start('kube-controller-manager', CONTROLLER)];
-  const kubelet = fork(join(import.meta.dirname, 'fake-kubelet.js'), {
-    env: { BENCH_ENDPOINT: JSON.stringify(endpoint) },
-  });
+  const paths = new Map(CONTROL_PLANE.map((program) => [program, pathOf(program)]));
+  const server = await startApiServer((program) => paths.get(program)!);
+  const { api, endpoint } = server;
+  let pids: readonly number[] = [];
+  let kubelet: ChildProcess;
+  const startOthers = async (servers: readonly number[], ...kubeletArgs: string[]): Promise<void> => {
+    const controllers = ['kube-scheduler', 'kube-controller-manager'];
+    pids = [...servers, ...controllers.map((program) => server.start(program, CONTROLLER))];
+    kubelet = fork(join(import.meta.dirname, 'fake-kubelet.js'), kubeletArgs, {
+      env: { BENCH_ENDPOINT: JSON.stringify(endpoint) },
+    });
+    await nextChildMessage(kubelet, 'the fake kubelet');
+  };
   const stopKubelet = (): void => void kubelet.removeAllListeners('exit').kill('SIGKILL');
   process.once('exit', stopKubelet);
-  await nextChildMessage(kubelet, 'the fake kubelet');
+  await startOthers(server.pids);
+  const [version, etcd] = ['kube-apiserver', 'etcd'].map((program) => versionAt(paths.get(program)!));
   return {
     api,
-    pids: [...pids, ...controllers],
-    nodesPid: kubelet.pid!,
-    description: `Kubernetes ${versionOf('kube-apiserver')}, one etcd ${versionOf('etcd')} that syncs every write`,
+    endpoint,
+    get pids() {
+      return pids;
+    },
+    get nodesPid() {
+      return kubelet.pid!;
+    },
+    description: `Kubernetes ${version}, one etcd ${etcd} that syncs every write`,
+    async kill() {
+      await terminateChild(kubelet);
+      await server.kill();
+    },
+    start: async () => startOthers(await server.startAgain(), 'registered'),
     async [Symbol.asyncDispose]() {
       stopKubelet();
-      stop();
+      server.stop();
     },
   };
-}
-
-/** Installs the program if it is missing. */
-export function pathOf(program: string): string {
-  return String(
-    execFileSync(process.execPath, [join(import.meta.dirname, '../../../setup/conda.mjs'), program]),
-  );
-}
-
-function versionOf(program: string): string | undefined {
-  return /\d+\.\d+\.\d+/.exec(String(execFileSync(pathOf(program), ['--version'])))?.[0];
 }

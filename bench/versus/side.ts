@@ -2,19 +2,24 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { retry } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
-import type { Api } from './api.ts';
+import type { Api, Endpoint } from './api.ts';
 
 export const NODES = 100;
 export const TIMEOUT_MS = 300_000;
 
 export interface Side extends AsyncDisposable {
   readonly api: Api;
+  readonly endpoint: Endpoint;
   /** Versions and durability. */
   readonly description: string;
   /** The processes of the control plane, without nodes. */
   readonly pids: readonly number[];
   /** The process that runs all nodes. */
   readonly nodesPid: number;
+  /** Ends the control plane with SIGKILL, and resolves when its processes are gone. */
+  kill(): Promise<void>;
+  /** Starts it again on its data, with new `pids`. */
+  start(): Promise<void>;
 }
 
 /** Repeats `attempt` until it does not throw. */

@@ -1,4 +1,5 @@
 // Troupe as `troupe up` starts it, with its simulated nodes in one more process.
+
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,7 +10,8 @@ import { programPath, roleProcesses, serverProcesses } from '../../daemon/superv
 import { SHORT_HISTORY } from '../retention.ts';
 import { CLUSTER, createProcessGroup, withNewerServer } from '../testbed.ts';
 import { Api, endpointIn } from './api.ts';
-import { NODES, type Side, untilAccepted } from './side.ts';
+import { versionAt } from './programs.ts';
+import { NODES, type Side, untilAccepted, waitFor } from './side.ts';
 
 export async function startTroupe(): Promise<Side> {
   const home = mkdtempSync(join(tmpdir(), 'troupe-bench-'));
@@ -25,29 +27,40 @@ export async function startTroupe(): Promise<Side> {
   process.once('exit', stop);
   const history = `--history-max-bytes=${SHORT_HISTORY.maxBytes}`;
   // The first default backup would fall into a measurement.
-  troupe(
-    'up',
-    '--detach',
-    '--runtime=simulated',
-    '--node=local',
-    '--sync-always',
-    '--backup-interval=0',
-    history,
-  );
+  const flags = ['--runtime=simulated', '--node=local', '--sync-always', '--backup-interval=0', history];
+  let pids: readonly number[] = [];
+  const start = async (): Promise<void> => {
+    troupe('up', '--detach', ...flags);
+    const roles = roleProcesses(stateDirectory.directory).filter(({ role }) => role !== 'node');
+    pids = [...roles.map(({ pid }) => pid), ...serverProcesses(stateDirectory.nats)];
+  };
+  const kill = async (): Promise<void> => {
+    const running = () => [
+      ...roleProcesses(stateDirectory.directory).map(({ pid }) => pid),
+      ...serverProcesses(stateDirectory.nats),
+    ];
+    for (const pid of running()) process.kill(pid, 'SIGKILL');
+    await waitFor('the processes of Troupe to exit', () => running().length === 0, 100);
+  };
+  await start();
   // It is much larger than the other nodes, and would get most pods.
   troupe('cordon', 'local');
   const context = (await loadContext(stateDirectory.context))!;
   const group = createProcessGroup({ servers: context.server, creds: context.creds }, home);
   const nodes = await group.spawn('nodes', String(NODES));
-  const api = new Api(await untilAccepted(async () => endpointIn(stateDirectory.kubeconfig)));
+  const endpoint = await untilAccepted(async () => endpointIn(stateDirectory.kubeconfig));
+  const api = new Api(endpoint);
   const [nats] = serverProcesses(stateDirectory.nats);
-  const version = /\d+\.\d+\.\d+/.exec(String(execFileSync(`/proc/${nats}/exe`, ['--version'])));
-  const roles = roleProcesses(stateDirectory.directory).filter(({ role }) => role !== 'node');
   return {
     api,
-    pids: [nats!, ...roles.map(({ pid }) => pid)],
+    endpoint,
+    get pids() {
+      return pids;
+    },
+    kill,
+    start,
     nodesPid: nodes.pid!,
-    description: `Troupe, one nats-server ${version} that syncs every write`,
+    description: `Troupe, one nats-server ${versionAt(`/proc/${nats}/exe`)} that syncs every write`,
     async [Symbol.asyncDispose]() {
       api.close();
       await group[Symbol.asyncDispose]();
