@@ -264,10 +264,11 @@ function streamCalls(
     },
     async portForward(sandboxId, port, podIP, dial) {
       if (dial === 'address') return dialAddress(podIP, port);
-      const request = { podSandboxId: sandboxId, verbose: true };
-      const { status, info } = await call('PodSandboxStatus', request, { deadlineMs: DEADLINE_MS.read });
-      const { pid } = shapes.sandboxStatusFromWire(status, info ?? {});
-      const socket = pid && (await dialer.dial(sandboxId, pid, port));
+      const socket = await dialer.dial(sandboxId, port, async () => {
+        const request = { podSandboxId: sandboxId, verbose: true };
+        const { status, info } = await call('PodSandboxStatus', request, { deadlineMs: DEADLINE_MS.read });
+        return shapes.sandboxStatusFromWire(status, info ?? {}).pid;
+      });
       if (socket) return connectionOf(socket);
       // The runtime may reach what this process cannot, and it words the refusal.
       const { url } = await call('PortForward', { podSandboxId: sandboxId, port: [port] });

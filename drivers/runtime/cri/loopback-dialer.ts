@@ -46,10 +46,21 @@ export class LoopbackDialer {
     });
   }
 
-  /** Undefined if the port refuses, or if `pid` is not the sandbox's process here, as in another PID namespace. */
-  async dial(sandboxId: string, pid: number, port: number): Promise<Socket | undefined> {
-    if (!readOrEmpty(`/proc/${pid}/cgroup`).includes(sandboxId)) return undefined;
-    while (!this.helpers.has(sandboxId) && !this.makeRoom()) await Promise.race(this.dials);
+  /**
+   * Undefined if the port refuses, or if `findPid` does not give the sandbox's process here, as in another PID
+   * namespace. It is called only if the sandbox has no helper.
+   */
+  async dial(
+    sandboxId: string,
+    port: number,
+    findPid: () => Promise<number | undefined>,
+  ): Promise<Socket | undefined> {
+    let pid = 0;
+    if (!this.helpers.has(sandboxId)) {
+      pid = (await findPid()) ?? 0;
+      if (!readOrEmpty(`/proc/${pid}/cgroup`).includes(sandboxId)) return undefined;
+      while (!this.helpers.has(sandboxId) && !this.makeRoom()) await Promise.race(this.dials);
+    }
     const helper = this.helpers.get(sandboxId) ?? this.start(sandboxId, pid);
     this.helpers.delete(sandboxId);
     this.helpers.set(sandboxId, helper);
