@@ -1,8 +1,8 @@
 #!/usr/bin/env node
 // The entry point of the `troupe` command: calls run() with the real process and sets the exit code.
+// What it imports at its top loads before the compile cache is on.
 
 import { dirname } from 'node:path';
-import { VERSION } from '../schemas/version.ts';
 import { useCompileCache } from './compile-cache.ts';
 
 const argv = process.argv.slice(2);
@@ -17,7 +17,7 @@ if (command === 'up' && flag === '--directory' && mode === '--supervise' && rest
   process.exitCode = await superviseInThisProcess(directory!);
 } else {
   const [{ run }, { processWorld }] = await Promise.all([import('./run.ts'), import('./world.ts')]);
-  process.exitCode = await run(argv, processWorld(VERSION));
+  process.exitCode = await run(argv, processWorld());
   // The explored module may have left a timer or a socket open.
   if (argv.some((word, at) => word === 'sim' && argv[at + 1] === 'explore'))
     process.stdout.write('', () => process.stderr.write('', () => process.exit()));

@@ -1,8 +1,6 @@
 // The CLI's real adapters: the process's streams, files and signals, and the NATS connection. Commands reach the
 // process only through these.
 
-import { readFileUpTo } from '../messaging/system/read-file.ts';
-import { sharedAbortController } from '../messaging/shared-abort.ts';
 import { readdir, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { clientOf } from '../client/index.ts';
@@ -13,10 +11,13 @@ import { connectNats } from '../messaging/nats/index.ts';
 import { pickSettings } from '../messaging/nats/settings.ts';
 import { NO_CREDENTIALS } from '../messaging/nats/wire.ts';
 import type { Clock } from '../messaging/ports.ts';
+import { sharedAbortController } from '../messaging/shared-abort.ts';
 import { silentTrace, systemClock, systemRandom } from '../messaging/system/index.ts';
+import { readFileUpTo } from '../messaging/system/read-file.ts';
 import { isTraceparent } from '../messaging/telemetry/tracer.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { MAX_MANIFEST_BYTES } from '../schemas/manifest.ts';
+import { VERSION } from '../schemas/version.ts';
 import { UsageError, withoutSecrets } from './errors.ts';
 import type { Io, SourceText } from './io.ts';
 import type { CliWorld, Connection, ConnectOptions } from './session.ts';
@@ -31,14 +32,14 @@ const READ_FAILURES: Readonly<Record<string, string>> = {
 };
 
 /** Builds the CLI's dependencies from this process. */
-export function processWorld(version: string): CliWorld {
+export function processWorld(): CliWorld {
   const stop = sharedAbortController();
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stop.abort());
   const clock = systemClock();
   return {
     io: processIo(stop),
     clock,
-    version,
+    version: VERSION,
     connect: (context, options) => connect(context, options, clock),
   };
 }

@@ -92,18 +92,25 @@ export class StructShape<A> extends Shape<A> {
   readonly optional: Fields;
 
   constructor(name: string, required: Fields, optional: Fields) {
-    const shapeByField = new Map([...Object.entries(required), ...Object.entries(optional)]);
-    for (const [field, unsupported] of Object.entries(UNSUPPORTED_FIELDS[name] ?? {})) {
-      if (shapeByField.has(field))
-        shapeByField.set(field, withWarning(shapeByField.get(field)!, unsupported));
-    }
+    // Built on first use, because a command reads few of the structs that it loads.
+    let shapeByField: ReturnType<typeof shapesOfFields> | undefined;
     const requiredFields = Object.entries(required);
-    const read: Read<A> = (value, path, findings) =>
-      readStruct(value, path, findings, shapeByField, requiredFields) as A;
+    const read: Read<A> = (value, path, findings) => {
+      shapeByField ??= shapesOfFields(name, { ...required, ...optional });
+      return readStruct(value, path, findings, shapeByField, requiredFields) as A;
+    };
     super(name, read, () => ({}) as A);
     this.required = required;
     this.optional = optional;
   }
+}
+
+function shapesOfFields(struct: string, fields: Fields): Map<string, Fields[string]> {
+  const shapeByField = new Map(Object.entries(fields));
+  for (const [field, unsupported] of Object.entries(UNSUPPORTED_FIELDS[struct] ?? {})) {
+    if (shapeByField.has(field)) shapeByField.set(field, withWarning(shapeByField.get(field)!, unsupported));
+  }
+  return shapeByField;
 }
 
 export class ListShape<A> extends Shape<A[]> {

@@ -64,7 +64,10 @@ function assignFiles(outputs) {
         if (kind === 'import-statement' && !external) loaded.add(basename(path));
     return { start, loaded };
   });
+  // These load before the compile cache is on, so they share no file with others.
+  const first = outputs.get('main.js').imports.filter(({ kind }) => kind === 'import-statement');
   return (name) => {
+    if (first.some(({ path }) => basename(path) === name)) return `main-${hash}.cjs`;
     const users = starts.filter(({ loaded }) => loaded.has(name)).map(({ start }) => start);
     return `${users.join('-') || basename(name, '.js')}-${hash}.cjs`;
   };

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { createRequire, isBuiltin } from 'node:module';
 import { join } from 'node:path';
-import { eagerLoaders, loaders, loadFrom } from './bundle-links.mjs';
+import { DEFERRED_BUILT_INS, eagerLoaders, loaders, loadFrom } from './bundle-links.mjs';
 
 /**
  * The arguments with which the sources call `loadPackage`, joined by a space, by the file that has them. A file's modules
@@ -77,6 +77,7 @@ export async function bundleVendor(root, build, imported) {
       outfile: join(root, 'dist/lib/vendor', file),
       format: 'cjs',
       external,
+      plugins: [DEFERRED_BUILT_INS],
       // The package has a size limit, and other projects' local names would take 0.8 MB of it.
       minify: true,
     }),

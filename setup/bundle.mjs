@@ -7,7 +7,7 @@ import { REQUIRE, writeChunks } from './bundle-chunks.mjs';
 import { copyDeclarations } from './bundle-declarations.mjs';
 import { bundleLibrary } from './bundle-library.mjs';
 import { licenses } from './bundle-licenses.mjs';
-import { deferredLink, links, wholeLink } from './bundle-links.mjs';
+import { DEFERRED_BUILT_INS, deferredLink, links, wholeLink } from './bundle-links.mjs';
 import { sbom } from './bundle-sbom.mjs';
 import { bundledValidators, loadVendor } from './bundle-vendor.mjs';
 
@@ -156,6 +156,7 @@ async function bundleCommand(root, build, { specifiers }) {
       bundledValidators('../lib/vendor'),
       vendorLinks,
       installedLinks,
+      DEFERRED_BUILT_INS,
       TELEMETRY_MODULES,
     ],
   });

@@ -9,6 +9,7 @@ import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import type { Invocation } from '../shared-flags/uses.ts';
 import { flagName } from '../up/remembered-flags.ts';
+import { SEVERAL_MACHINES } from './locations.ts';
 import { type Mount, mountAt, nodePathOf } from './mounts.ts';
 
 type Options = Invocation['options'];
@@ -29,8 +30,6 @@ export const COPIED_FLAGS: Readonly<Record<string, readonly string[]>> = {
   restore: ['encryptionKeyFile'],
 };
 
-export const SEVERAL_MACHINES =
-  'other machines cannot reach its container, so use the Compose file for several';
 /** These are refused only if their path is below no `--mount`. */
 export const MOUNTED_FLAGS: Readonly<Record<string, readonly string[]>> = {
   up: [
@@ -163,4 +162,11 @@ export function parsePublish(text: string): string {
   const ports = [local ?? port, port].map(Number);
   if (ports.some((one) => one < 1 || one > 65_535)) throw invalid('a port must be between 1 and 65535');
   return `${address}:${ports.join(':')}/${protocol.toLowerCase()}`;
+}
+
+/** For a cluster that does not run in Docker. Errors: a UsageError. */
+export function refuseContainerFlags(flags: object): void {
+  const [given] =
+    Object.entries(flags).find(([flag, value]) => value && CONTAINER_FLAGS.some((one) => one === flag)) ?? [];
+  if (given) throw new UsageError(`${flagName(given)} needs --docker`, 'up');
 }

@@ -8,6 +8,10 @@ export const VOLUME_PATH = '/var/lib/troupe';
 /** Holds what the node has written outside its state directory. No cluster can have this name. */
 export const NODE_ROOT = `${VOLUME_PATH}/@root`;
 
+/** The remedy for what needs a second machine. */
+export const SEVERAL_MACHINES =
+  'other machines cannot reach its container, so use the Compose file for several';
+
 export interface DockerInvocation extends Invocation {
   readonly command: string;
   /** The absolute state directory on this computer. */

@@ -7,9 +7,7 @@ import { DEFAULT_CLUSTER, defaultStateDirectory, explicitContext } from '../../d
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
 import { FLAG_USES, type Invocation, namesServer, rowName } from '../shared-flags/uses.ts';
-import { flagName } from '../up/remembered-flags.ts';
-import { CONTAINER_FLAGS, SEVERAL_MACHINES } from './flags.ts';
-import { type DockerInvocation, isInVolume, RECORD_FILE } from './locations.ts';
+import { type DockerInvocation, isInVolume, RECORD_FILE, SEVERAL_MACHINES } from './locations.ts';
 
 type Handler = (session: Session, line: DockerInvocation) => Promise<number>;
 
@@ -54,11 +52,7 @@ export async function runForDocker(
   const route = ROUTES[command]?.(line) ?? 'outside';
   if (route === 'outside') return undefined;
   const directory = await directoryOf(command, line);
-  if (!line.options.docker && !(directory && existsSync(join(directory, RECORD_FILE)))) {
-    const given = command === 'up' && CONTAINER_FLAGS.find((flag) => line.options[flag]);
-    if (given) throw new UsageError(`${flagName(given)} needs --docker`, 'up');
-    return undefined;
-  }
+  if (!line.options.docker && !(directory && existsSync(join(directory, RECORD_FILE)))) return undefined;
   if (!directory) throw new UsageError('--docker takes --cluster or --directory, and no server or context');
   if ('remedy' in route)
     throw new UsageError(

@@ -76,6 +76,11 @@ function newTransport(): NodeTransport {
       });
     }
 
+    /** The client's own method loads `node:tls` for every connection. */
+    override isEncrypted(): boolean {
+      return this.socket !== undefined && 'encrypted' in this.socket;
+    }
+
     override iterate(): AsyncIterableIterator<Uint8Array> {
       return withLoginRefusals(super.iterate());
     }

@@ -37,7 +37,7 @@ async function up(directory: string, ...flags: string[]) {
 
 /** Restores in a terminal, in which the time for an answer is short. */
 async function restoreInTerminal(directory: string, answer: string | undefined, ...flags: string[]) {
-  const world = processWorld('0.0.0');
+  const world = processWorld();
   const chunks: unknown[] = [];
   const output = { isTty: true, write: (chunk: unknown) => void chunks.push(chunk), drained: async () => {} };
   async function* read(signal: AbortSignal) {

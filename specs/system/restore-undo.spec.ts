@@ -84,7 +84,7 @@ async function withStreams<T>(work: (apps: AccountClient) => Promise<T>): Promis
 }
 
 async function restoreInTerminal(answer: string) {
-  const world = processWorld('0.0.0');
+  const world = processWorld();
   const chunks: unknown[] = [];
   const output = { isTty: true, write: (chunk: unknown) => void chunks.push(chunk), drained: async () => {} };
   async function* read() {

@@ -51,7 +51,7 @@ describe('from the start of a cluster to its end', () => {
   }, 120_000);
 
   test.each([
-    ['get', 10, 1_700],
+    ['get', 10, 1_500],
     ['up', 18, 2_500],
     ['supervisor', 15, 1_200],
     ['host', 115, 6_500],
@@ -80,26 +80,44 @@ test('every chunk of the command runs, and has a value for each export', async (
   expect(unset).toEqual([]);
 }, 60_000);
 
-test("only the package's owner keeps a compile cache, and a damaged one is ignored", async () => {
-  const dist = join(home, 'package/dist');
-  for (const path of ['bin', 'lib/vendor', '../package.json'])
-    cpSync(join(DIST, path), join(dist, path), { recursive: true });
-  const cache = join(dist, '.compile-cache');
-  const help = async (env = {}) =>
-    (await run(NODE, [join(dist, 'bin/main.js'), 'get', '--help'], { env })).stdout;
-  const { uid, gid } = statSync(dist);
-  chownSync(dist, NOBODY, gid);
-  const expected = await help();
-  expect(existsSync(cache)).toBe(false);
+test.each([process.execPath, NODE])(
+  "only the package's owner keeps a compile cache, and a damaged one is replaced, on %s",
+  async (node) => {
+    const dist = join(mkdtempSync(join(home, 'package-')), 'dist');
+    for (const path of ['bin', 'lib/vendor', '../package.json'])
+      cpSync(join(DIST, path), join(dist, path), { recursive: true });
+    const cache = join(dist, '.compile-cache');
+    const help = async (env = {}) =>
+      (await run(node, [join(dist, 'bin/main.js'), 'get', '--help'], { env })).stdout;
+    const { uid, gid } = statSync(dist);
+    chownSync(dist, NOBODY, gid);
+    const expected = await help();
+    expect(existsSync(cache)).toBe(false);
 
-  chownSync(dist, uid, gid);
-  await help({ NODE_DISABLE_COMPILE_CACHE: '1' });
-  expect(existsSync(cache)).toBe(false);
-  await help();
-  expect(statSync(cache).mode & 0o777).toBe(0o700);
-  const folder = join(cache, readdirSync(cache)[0]!);
-  const entries = readdirSync(folder).map((name) => join(folder, name));
-  expect(entries.length).toBeGreaterThan(2);
-  for (const entry of entries) writeFileSync(entry, readFileSync(entry).fill(0, 100));
-  expect(await help()).toBe(expected);
-}, 60_000);
+    chownSync(dist, uid, gid);
+    await help({ NODE_DISABLE_COMPILE_CACHE: '1' });
+    expect(existsSync(cache)).toBe(false);
+    await help();
+    expect(statSync(cache).mode & 0o777).toBe(0o700);
+    const entries = readdirSync(cache).map((name) => join(cache, name));
+    expect(entries.length).toBeGreaterThan(2);
+    const inodes = () => entries.map((entry) => statSync(entry).ino);
+    const written = inodes();
+    await help();
+    expect(inodes()).toEqual(written);
+
+    for (const entry of entries) writeFileSync(entry, readFileSync(entry).fill(0, 100));
+    expect(await help()).toBe(expected);
+    for (const entry of entries) expect(readFileSync(entry).subarray(100).some(Boolean)).toBe(true);
+
+    // V8 would accept the cache of a source of the same length.
+    const bundle = join(
+      dist,
+      'bin',
+      readdirSync(join(dist, 'bin')).find((name) => /^get-\w+\.cjs$/.test(name))!,
+    );
+    writeFileSync(bundle, readFileSync(bundle, 'utf8').replace('omit the header row', 'omit the HEADER row'));
+    expect(await help()).toContain('omit the HEADER row');
+  },
+  60_000,
+);

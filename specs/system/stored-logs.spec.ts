@@ -23,7 +23,7 @@ async function exportLog(url: string, afterFirstLine: () => Promise<void>) {
     drained: async () => (lines.length === 1 ? afterFirstLine() : undefined),
   };
   const signals = jest.spyOn(process, 'once').mockReturnValue(process);
-  const world = processWorld('spec');
+  const world = processWorld();
   signals.mockRestore();
   const io = { ...world.io, stdout, env: { TROUPE_SERVER: url } };
   expect(await run(['actor', 'export', 'journals', '--log'], { ...world, io })).toBe(0);

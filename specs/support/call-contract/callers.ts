@@ -23,7 +23,7 @@ interface Caller {
 }
 
 const UNKNOWN = { code: 'TIMEOUT', text: 'no reply', applied: false };
-const cliWorld = processWorld('0.0.0');
+const cliWorld = processWorld();
 // With the CLI's listeners, a signal would not end the spec.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.off(signal, process.listeners(signal).at(-1)!);
 
