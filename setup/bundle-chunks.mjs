@@ -16,6 +16,11 @@ const STARTS = {
   node: [...CLI, 'cli/commands/node.ts'],
 };
 
+/** Commands that share a few chunks with a host or an agent. Those get a file apart from that process's others. */
+const CLIENTS = 'actor apply cp create delete describe exec image rollout why'
+  .split(' ')
+  .map((name) => `cli/commands/${name}.ts`);
+
 /** Bundled CommonJS dependencies call `require`. */
 export const REQUIRE =
   "import { createRequire as requireAt } from 'node:module'; const require = requireAt(import.meta.url);";
@@ -56,19 +61,23 @@ export function writeChunks(root, { metafile, outputFiles }, programs) {
 function assignFiles(outputs) {
   const names = [...outputs.keys()].sort();
   const hash = createHash('sha256').update(names.join()).digest('hex').slice(0, 8);
-  const starts = Object.entries(STARTS).map(([start, modules]) => {
+  const loadedBy = (modules) => {
     const loaded = new Set(names.filter((name) => modules.includes(outputs.get(name).entryPoint)));
     if (loaded.size < modules.length) throw new Error(`import() must load each of ${modules.join(', ')}`);
     for (const name of loaded)
       for (const { path, kind, external } of outputs.get(name).imports)
         if (kind === 'import-statement' && !external) loaded.add(basename(path));
-    return { start, loaded };
-  });
+    return loaded;
+  };
+  const starts = Object.entries(STARTS).map(([start, modules]) => ({ start, loaded: loadedBy(modules) }));
+  const ofClients = loadedBy(CLIENTS);
   // These load before the compile cache is on, so they share no file with others.
   const first = outputs.get('main.js').imports.filter(({ kind }) => kind === 'import-statement');
   return (name) => {
     if (first.some(({ path }) => basename(path) === name)) return `main-${hash}.cjs`;
     const users = starts.filter(({ loaded }) => loaded.has(name)).map(({ start }) => start);
+    if (ofClients.has(name) && users.length > 0 && !users.includes('get'))
+      return `clients-${users.includes('node') ? 'node' : 'host'}-${hash}.cjs`;
     return `${users.join('-') || basename(name, '.js')}-${hash}.cjs`;
   };
 }

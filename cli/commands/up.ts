@@ -29,7 +29,7 @@ import { tracingSettings } from '../../daemon/tracing/settings.ts';
 import { parseClusterName } from '../cluster-name.ts';
 import type { CommandDefinition } from '../command.ts';
 import { givenConnectionFlag } from '../connection-flags.ts';
-import { declareDocker, refuseContainerFlags } from '../docker/flags.ts';
+import { declareDocker } from '../docker/flags.ts';
 import { mountChecks } from '../doctor/mount-checks.ts';
 import { UsageError } from '../errors.ts';
 import { declareApi } from '../gateway/flag.ts';
@@ -131,7 +131,6 @@ function declare(on: Command): void {
 export const command: CommandDefinition<UpFlags> = {
   declare,
   run: async (session, _args, flags) => {
-    refuseContainerFlags(flags);
     const keys = flags.natsKeys === undefined ? undefined : await readKeyDirectory(flags.natsKeys);
     const named = session.globals.cluster ?? session.io.env.TROUPE_CLUSTER;
     if (keys && named && named !== keys.cluster)

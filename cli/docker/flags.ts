@@ -165,8 +165,7 @@ export function parsePublish(text: string): string {
 }
 
 /** For a cluster that does not run in Docker. Errors: a UsageError. */
-export function refuseContainerFlags(flags: object): void {
-  const [given] =
-    Object.entries(flags).find(([flag, value]) => value && CONTAINER_FLAGS.some((one) => one === flag)) ?? [];
+export function refuseContainerFlags(options: Options): void {
+  const given = CONTAINER_FLAGS.find((flag) => options[flag]);
   if (given) throw new UsageError(`${flagName(given)} needs --docker`, 'up');
 }

@@ -52,7 +52,10 @@ export async function runForDocker(
   const route = ROUTES[command]?.(line) ?? 'outside';
   if (route === 'outside') return undefined;
   const directory = await directoryOf(command, line);
-  if (!line.options.docker && !(directory && existsSync(join(directory, RECORD_FILE)))) return undefined;
+  if (!line.options.docker && !(directory && existsSync(join(directory, RECORD_FILE)))) {
+    if (command === 'up') (await import('./flags.ts')).refuseContainerFlags(line.options);
+    return undefined;
+  }
   if (!directory) throw new UsageError('--docker takes --cluster or --directory, and no server or context');
   if ('remedy' in route)
     throw new UsageError(
