@@ -36,6 +36,9 @@ const SUBJECTS: Readonly<Record<Operation, readonly (readonly [RegExp, GrantPart
   ],
 };
 
+/** Any grant of a stream, bucket or object store allows these. */
+export const ANY_JETSTREAM = /^\$JS\.(API\.INFO$|API\.STREAM\.NAMES$|FC\.)/;
+
 /** Whoever may write may also read. */
 const WIDER: Partial<Record<GrantPart, GrantPart>> = {
   readOnlyBuckets: 'buckets',
@@ -68,6 +71,10 @@ function candidateFor(operation: Operation, subject: string): NeededGrant {
 export function allows(grant: NatsGrant | undefined, operation: Operation, subject: string): boolean {
   if (!grant) return false;
   if (grant[operation].some((one) => coversSubject(one, subject))) return true;
+  if (ANY_JETSTREAM.test(subject)) {
+    const { streams, buckets, readOnlyBuckets, objectStores, readOnlyObjectStores } = grant;
+    return [streams, buckets, readOnlyBuckets, objectStores, readOnlyObjectStores].flat().length > 0;
+  }
   const { part, value } = candidateFor(operation, subject);
   const [stream] = value.split('/');
   const isIncluded = (one: string) =>

@@ -23,7 +23,7 @@ import {
   type Problem,
   waiting,
 } from './cause.ts';
-import { allows, neededGrant } from './missing-grant.ts';
+import { ANY_JETSTREAM, allows, neededGrant } from './missing-grant.ts';
 
 /** The kind whose list has the traffic of pods. */
 export const TRAFFIC_KIND = 'PodMetrics';
@@ -125,7 +125,7 @@ export function refusalText(
   const needed = neededGrant(operation === 'subscribe' ? operation : 'publish', subject);
   const advice = needed
     ? `add ${quoted(needed.value)} to the annotation ${GRANT_ANNOTATIONS[needed.part]} of ServiceAccount "${account}"`
-    : adviceWithoutGrant(subject);
+    : otherAdvice(subject, account);
   if (operation === 'publish') return `it may not publish to ${shown}: ${advice}`;
   if (operation !== 'subscribe') return `it may not use ${shown} as a ${operation} subject: ${advice}`;
   return allows(grant, operation, subject)
@@ -133,7 +133,12 @@ export function refusalText(
     : `it may not subscribe to ${shown}: ${advice}`;
 }
 
-function adviceWithoutGrant(subject: string): string {
+function otherAdvice(subject: string, account: string): string {
+  if (ANY_JETSTREAM.test(subject)) {
+    const { streams, buckets, objectStores } = GRANT_ANNOTATIONS;
+    const keys = `${streams}, ${buckets} or ${objectStores}`;
+    return `name what it uses in the annotation ${keys} of ServiceAccount "${account}"`;
+  }
   if (subject.startsWith('_INBOX')) return "give its client the inbox prefix in the pod's NATS_INBOX_PREFIX";
   if (subject.startsWith('$JS.API.DIRECT.GET.')) return 'set allow_direct: false on the stream or bucket';
   if (/^\$JS\.API\.STREAM\.(CREATE|UPDATE)\./.test(subject))

@@ -4,6 +4,7 @@ import type { Browser, Page } from 'playwright-core';
 import { type Cluster, startCluster } from 'troupe';
 import { Order } from '../../examples/kinds/order.ts';
 import { launchBrowser, type OpenPage, openPage } from '../support/browser.ts';
+import { podTraffic, subscription } from '../support/scripted-traffic.ts';
 import { deployment, openShop, SHOP_IMAGES } from '../support/shop.ts';
 
 const MARKUP = '<img src=x onerror="document.title=1">';
@@ -189,6 +190,26 @@ test('every problem can be shown, and a container has its usage and limits', asy
   await page.locator('.rows a[href*="pods.default.busy"]').click();
   await page.getByRole('link', { name: 'Open pod' }).click();
   await untilVisible(page, '.containers tr', /120m of 200m.*48Mi of 64Mi/);
+  await page.close();
+});
+
+test("a pod's NATS subjects are plain text", async () => {
+  const traffic = () => podTraffic({ subscriptions: [subscription(MARKUP, { requests: 9, errors: 9 })] });
+  await using own = await startCluster({ images: { app: { run: { traffic } } } });
+  const annotations = { 'nats.troupe.dev/subscribe': 'any.>' };
+  const spec = { serviceAccountName: 'app', containers: [{ name: 'app', image: 'app' }] };
+  await own.apply([
+    { apiVersion: 'v1', kind: 'ServiceAccount', metadata: { name: 'app', annotations } },
+    { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'app' }, spec },
+  ] as never);
+  opened = await openPage(
+    browser,
+    (await own.dashboard()).url.replace(/#.*/, '#/actor?object=pods.default.app'),
+  );
+  const { page } = opened;
+  await untilVisible(page, '.traffic tr', MARKUP);
+  await untilVisible(page, '.title', '9 of 9 requests on "<img src=x');
+  expect(await page.locator('.actor img').count()).toBe(0);
   await page.close();
 });
 

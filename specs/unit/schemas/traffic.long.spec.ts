@@ -116,6 +116,10 @@ test.each<[string, Script]>([
     `it may not use "ledger" as a reply subject: ${add('ledger', 'publish')}`,
     (now) => refused('reply', 'ledger', now),
   ],
+  [
+    'name what it uses in the annotation nats.troupe.dev/streams',
+    (now) => refused('publish', '$JS.API.INFO', now),
+  ],
   ['"_INBOX.abc.*": give its client the inbox prefix', (now) => refused('subscribe', '_INBOX.abc.*', now)],
   [
     'it may not publish to "a\\u001b[2J\\"\\nb": no annotation allows that',
