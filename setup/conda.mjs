@@ -10,7 +10,8 @@ const KUBERNETES = 'kubernetes-server=1.34';
 const KUBERNETES_NODE = 'kubernetes-node=1.34';
 /**
  * The programs of `.ci/run` have exact versions, so that a new release cannot change its result.
- * An object also has further `args` for micromamba, and the `path` in the prefix if that is not `bin/PROGRAM`.
+ * An object also has further `args` for micromamba, packages for `pip`, and the `path` in the prefix if that is not
+ * `bin/PROGRAM`.
  */
 const PACKAGES = {
   kubectl: 'kubernetes-client=1.34.3',
@@ -27,6 +28,13 @@ const PACKAGES = {
   'python-kubernetes': {
     spec: 'python-kubernetes=34.1.0',
     args: ['python=3.13', 'websocket-client=1.9.0'],
+    path: 'bin/python',
+  },
+  // A Python that has the NATS client, which conda-forge lacks.
+  'python-nats': {
+    spec: 'python=3.13',
+    args: ['pip', 'pynacl'],
+    pip: ['nats-py==2.15.0'],
     path: 'bin/python',
   },
   java: 'openjdk=21',
@@ -48,24 +56,25 @@ function programPath(program) {
   if (process.env[variable]) return process.env[variable];
   const entry = PACKAGES[program];
   if (!entry) throw new Error(`unknown program "${program}": use one of ${Object.keys(PACKAGES).join(', ')}`);
-  const { spec = entry, args = [], path = `bin/${program.replace(/-\d+$/, '')}` } = entry;
+  const { spec = entry, args = [], pip = [], path = `bin/${program.replace(/-\d+$/, '')}` } = entry;
   const prefix = join(import.meta.dirname, '../node_modules/.cache/conda', spec.replace('=', '-'));
-  const failure = existsSync(prefix) ? undefined : install(spec, args, prefix);
+  const failure = existsSync(prefix) ? undefined : install(spec, args, pip, prefix);
   if (failure) throw new Error(`micromamba cannot install ${spec} (${failure}); set ${variable} to your own`);
   return join(prefix, path);
 }
 
 /** Returns the reason for a failure. The prefix is created atomically, even with concurrent callers. */
-function install(spec, moreArgs, prefix) {
+function install(spec, moreArgs, pip, prefix) {
   const draft = `${prefix}.${randomUUID()}`;
   mkdirSync(dirname(prefix), { recursive: true });
   try {
     const args = ['create', '--yes', '--quiet', '--prefix', draft, '--channel', 'conda-forge', spec];
-    const { error, status, stderr } = spawnSync('micromamba', [...args, ...moreArgs], {
-      encoding: 'utf8',
-      timeout: TIMEOUT_MS,
-    });
-    if (status !== 0) return error?.message ?? (stderr.trim() || `exit code ${status}`);
+    const commands = [['micromamba', ...args, ...moreArgs]];
+    if (pip.length > 0) commands.push([join(draft, 'bin/python'), '-m', 'pip', 'install', '--quiet', ...pip]);
+    for (const [command, ...rest] of commands) {
+      const { error, status, stderr } = spawnSync(command, rest, { encoding: 'utf8', timeout: TIMEOUT_MS });
+      if (status !== 0) return error?.message ?? (stderr.trim() || `exit code ${status}`);
+    }
     if (spec.startsWith('nodejs=')) keepOnlyNode(join(draft, 'bin'));
     if (!existsSync(prefix)) renameSync(draft, prefix);
     return undefined;

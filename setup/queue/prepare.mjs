@@ -12,7 +12,7 @@ import { run, SetupProblem } from '../run.mjs';
 import { VERSIONS_AREA } from './jobs.mjs';
 
 const CONDA_PROGRAMS =
-  'docker-compose etcd fabric8 helm java kube-apiserver node-26 prometheus python-kubernetes rclone traefik';
+  'docker-compose etcd fabric8 helm java kube-apiserver node-26 prometheus python-kubernetes python-nats rclone traefik';
 
 /** Resolves to the variables of the jobs on `containerd2`, and of those on the `otherServer`. */
 export async function preparePrograms(root, jobs) {
