@@ -78,7 +78,7 @@ export async function bundle(root) {
     bundleCommand(root, buildCompact, vendor),
     bundlePage(root, build),
     bundleBrowser(root, build),
-    bundleDnsProcess(root, buildCompact),
+    bundleDetachedProcesses(buildCompact),
   ]);
   await stop();
   copyDeclarations(root);
@@ -108,10 +108,10 @@ async function bundlePage(root, build) {
   return inputs;
 }
 
-/** The DNS process is one file, so that it loads only what it uses, and the file's hash is its version. */
-async function bundleDnsProcess(root, build) {
-  const outfile = join(root, 'dist/bin/dns-standby.js');
-  await build({ entryPoints: ['daemon/dns/main.ts'], outfile, format: 'esm', banner: { js: REQUIRE } });
+/** The DNS process and the NATS proxy are one file each, so that they load little, and a file's hash is its version. */
+async function bundleDetachedProcesses(build) {
+  const entryPoints = { 'dns-standby': 'daemon/dns/main.ts', 'nats-proxy': 'daemon/nats-proxy/main.ts' };
+  await build({ entryPoints, outdir: 'dist/bin', format: 'esm', banner: { js: REQUIRE } });
 }
 
 /** `troupe/browser` is one file without imports, so that a page can also load it without a bundler. */

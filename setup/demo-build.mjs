@@ -7,6 +7,7 @@ const COMMAND = {
   entryPoints: {
     main: 'cli/main.ts',
     'dns-standby': 'daemon/dns/main.ts',
+    'nats-proxy': 'daemon/nats-proxy/main.ts',
     'task-worker': 'daemon/worker/task-worker.ts',
   },
   outdir: 'dist/bin',

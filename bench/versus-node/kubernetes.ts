@@ -6,7 +6,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { issueApiCertificates } from '../../daemon/gateway/certificates.ts';
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
-import { NICENESS } from '../../drivers/computer/dns-process.ts';
+import { NICENESS } from '../../drivers/computer/detached-process.ts';
 import { writeCni } from '../../drivers/network/cni.ts';
 import { startContainerd } from '../../drivers/runtime/containerd/containerd.ts';
 import { loadCriProtocol } from '../../drivers/runtime/cri/cri.ts';

@@ -23,7 +23,7 @@ const HOOK_REQUIREMENTS: Readonly<
   Record<string, { readonly addressFields: readonly AddressField[]; readonly impact: string }>
 > = {
   forward: { addressFields: ['saddr', 'daddr'], impact: 'pods and Services may be unreachable' },
-  input: { addressFields: ['saddr'], impact: 'pods may be unable to reach cluster DNS' },
+  input: { addressFields: ['saddr'], impact: 'pods may be unable to reach cluster DNS and NATS' },
 };
 
 interface Rule {

@@ -33,6 +33,7 @@ import { detachLoopDevicesBelow } from '../storage/real-images.ts';
 import { detachLinkedImages, provisionedVolumes } from '../storage/real-locations.ts';
 import { openVolumes, removeVolumes, unmountVolumes } from '../volumes/real.ts';
 import { removeDnsProcess } from './dns-process.ts';
+import { removeNatsProxyProcess } from './nats-proxy-process.ts';
 import { defaultAddress, ipv4Routes } from './real-computer.ts';
 import { realNodePaths } from './real-paths.ts';
 
@@ -69,7 +70,7 @@ export async function removeRealNode(options: RemovalOptions): Promise<void> {
   if (options.keepPods) await saveRealExits(options, [...(options.interrupted ?? []), ...terminated]);
   if (criSocket === undefined) {
     await removeContainerd(paths.containerd, { clock, cgroupRoot, log, keepImages: options.keepImages });
-    await removeDnsProcess(options);
+    await Promise.all([removeDnsProcess(options), removeNatsProxyProcess(options)]);
     await removePodNetwork({ directory: paths.cni, bridge });
   } else {
     await removePodsFromRuntime(criSocket, options);

@@ -37,7 +37,7 @@ import { realRequests } from '../nats-proxy/real.ts';
 import { RealApiRelay } from '../network/api-relay.ts';
 import { ForwardChain } from '../network/forward-chain.ts';
 import { inDocker } from '../network/in-docker.ts';
-import { RealNatsRelay } from '../network/nats-relay.ts';
+import { type ProxyTarget, RealNatsRelay } from '../network/nats-relay.ts';
 import { NodeRules } from '../network/node-rules.ts';
 import { selectPacketRules } from '../network/packet-rules.ts';
 import { acquirePodCidrLock } from '../network/pod-cidr-lock.ts';
@@ -68,6 +68,7 @@ import { openStorage } from '../storage/real.ts';
 import { dataFolder } from '../storage/real-locations.ts';
 import { openVolumes } from '../volumes/real.ts';
 import { connectDnsProcess } from './dns-process.ts';
+import { NatsProxyProcess } from './nats-proxy-process.ts';
 import type { NodeConfig } from './node-config.ts';
 import {
   addsForwardChain,
@@ -158,7 +159,9 @@ async function startComponents(shutdown: AbortController, options: SettledOption
   const networking = network && (await openNetworkDrivers(network, computerInfo, options, signal));
   // The lock is held until the bridge has its pod CIDR, which other nodes on this computer can then see.
   const lock = network && (await acquirePodCidrLock({ clock, trace: world.trace }));
-  const natsRelay = new RealNatsRelay({ hasBridge: network !== undefined, pidsOf, signal });
+  const proxyFor = (target: ProxyTarget) =>
+    new NatsProxyProcess({ ...target, bridge, directory, clock, signal });
+  const natsRelay = new RealNatsRelay({ hasBridge: network !== undefined, proxyFor, pidsOf, signal });
   const agent = startManagedAgent({
     natsRelay,
     world,

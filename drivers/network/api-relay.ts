@@ -3,14 +3,13 @@
 
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { networkInterfaces } from 'node:os';
 import type { ApiRelay, Target, WithdrawnGateway } from '../../actors/node/ports/proxy.ts';
 import type { World } from '../../messaging/ports.ts';
 import { openStream } from '../../messaging/stream/index.ts';
 import { splice, TUNNEL } from '../../messaging/stream/tunnel.ts';
-import { contains } from '../../schemas/ipv4-range.ts';
 import { gatewayAddress } from '../../schemas/pod-gateway.ts';
 import { bindAddress } from './in-docker.ts';
+import { isOnThisNode } from './pod-listeners.ts';
 import { resetConnections } from './reset-connections.ts';
 
 /** The port that NetworkPolicies usually allow for the API. Any free port is used if it is taken. */
@@ -85,16 +84,5 @@ export class RealApiRelay implements ApiRelay {
       this.sockets.delete(socket);
       socket.destroy();
     }
-  }
-}
-
-/** Other computers can route to the bridge address. `hostNetwork` pods use any address of this computer. */
-export function isOnThisNode(source: string, podCIDR: string): boolean {
-  if (source !== '' && contains(podCIDR, `${source}/32`)) return true;
-  try {
-    return Object.values(networkInterfaces()).some((own) => own?.some(({ address }) => address === source));
-  } catch {
-    // Listing the interfaces needs a file descriptor, and the connection may have taken the last one.
-    return false;
   }
 }

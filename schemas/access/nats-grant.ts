@@ -96,9 +96,9 @@ export function declaredLifetimeMs(annotations: Annotations = {}): number {
   return parseDuration(annotations[LIFETIME_ANNOTATION] ?? '') ?? DEFAULT_LIFETIME_MS;
 }
 
-/** Whether the account's pods reach NATS only through their node, which checks reply and deliver subjects. */
-export function declaresIsolation(annotations: Annotations = {}): boolean {
-  return annotations[ISOLATED_ANNOTATION] === 'true';
+/** Whether the account's new pods connect to NATS without their node's proxy, which checks reply subjects. */
+export function isExempt(annotations: Annotations = {}): boolean {
+  return annotations[ISOLATED_ANNOTATION] === 'false';
 }
 
 export interface GrantProblem {

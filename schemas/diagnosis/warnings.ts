@@ -28,6 +28,7 @@ const SETTLED_BY_STATUS: Readonly<Record<string, readonly string[]>> = {
     'FailedPostStartHook',
     'FailedScheduling',
     'InspectFailed',
+    'NatsProxyFailed',
     'ServiceAccountNotFound',
     'StartInterrupted',
     'Unhealthy',

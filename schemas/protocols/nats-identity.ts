@@ -17,6 +17,8 @@ export type PodCredentialRequest = t.TypeOf<typeof PodCredentialRequest>;
 /** What a node adds to its request. One of 0.4.0 would give the credential of an isolated pod to that pod. */
 export interface NodeSupport {
   readonly canIsolate?: boolean;
+  /** The node applies `isIsolated` only to a new pod. One of 0.11 would cut a running pod off. */
+  readonly keepsIsolation?: boolean;
   /** The node closes the pod's connections after it has replaced the credential, so they need no revocation. */
   readonly canReconnect?: boolean;
   /** Set if the pod has a credential. `validMs` is how long its connections stay valid, or zero if that is unknown. */
@@ -38,7 +40,7 @@ export interface PodCredential {
   readonly version?: string;
   /** @internal When the node closes the connections that use the previous credential. */
   readonly reconnectAfterMs?: number;
-  /** If true, the node keeps this credential, and connects for the pod. */
+  /** If true, the node of a new pod keeps this credential, and connects for the pod. */
   readonly isIsolated?: boolean;
   /** A second credential, in the cluster's account. Set if the ServiceAccount names kinds. */
   readonly actors?: Pick<PodCredential, 'creds' | 'inboxPrefix'> & Pick<ActorsContext, 'cluster' | 'subject'>;

@@ -3,7 +3,7 @@ import { closeSync, openSync } from 'node:fs';
 import { Readable } from 'node:stream';
 import { ShareProcess } from '../../drivers/files/real-share-process.ts';
 import { isPresent } from '../../drivers/files/real-user-paths.ts';
-import { isOnThisNode } from '../../drivers/network/api-relay.ts';
+import { isOnThisNode } from '../../drivers/network/pod-listeners.ts';
 import { containerdImport } from '../../drivers/runtime/containerd/containerd-import.ts';
 import { isContainerd, shimTask } from '../../drivers/runtime/containerd/containerd-processes.ts';
 import { reapStrayShims } from '../../drivers/runtime/containerd/stray-shims.ts';

@@ -435,9 +435,7 @@ describe('two replicas whose credentials last 10 seconds', () => {
 
 test('the assistant example answers through one isolated pod, and a page follows its log on another across a renewal', async () => {
   await createStream(natsObject('Stream', 'notices', { name: 'NOTICES', subjects: ['notices.*'] }));
-  await apply(
-    account('assistant', { kinds: kinds('chats'), streams: 'NOTICES', lifetime: '10s', isolated: 'true' }),
-  );
+  await apply(account('assistant', { kinds: kinds('chats'), streams: 'NOTICES', lifetime: '10s' }));
   const [first, second] = (await deploy('assistant', 2, 'assistant')).map(({ url }) => url);
   const headers = { cookie: 'user=ada' };
   const say = (text: string) => post(first!, 'chats/ada:a/ask?until=idle', { type: 'say', text }, headers);

@@ -141,6 +141,8 @@ describe("on Troupe's own server", () => {
       subscribe: 'quotes.*',
       buckets: 'cache',
       'read-only-buckets': 'config',
+      // What the servers themselves refuse is tested with this pod.
+      isolated: 'false',
     });
     await startPod('worker', 'worker');
     worker = await asPod('worker');
@@ -357,7 +359,7 @@ describe("on Troupe's own server", () => {
   });
 
   test('a changed declaration replaces the credential', async () => {
-    await declare('worker', { publish: 'orders.>' });
+    await declare('worker', { publish: 'orders.>', isolated: 'false' });
     await worker.closed();
     worker = await asPod('worker');
     expect((await jetstream(worker).publish('orders.new')).seq).toBe(2);
@@ -365,7 +367,7 @@ describe("on Troupe's own server", () => {
   });
 
   test('an isolated pod connects only through its node, which refuses a foreign reply subject', async () => {
-    await declare('isolated', { buckets: 'cache', isolated: 'true' });
+    await declare('isolated', { buckets: 'cache' });
     await startPod('isolated', 'isolated');
     const script = 'sleep 1 | nc $(echo $NATS_URL | cut -d/ -f3 | tr : " ") | head -c 4';
     expect(await shell('isolated', script)).toBe('INFO');
@@ -470,7 +472,10 @@ resolver_preload { ${accounts.map(([key, jwt]) => `${key.getPublicKey()}: "${jwt
   });
 
   test('the C client serves through a renewal and a restart of the agent, one replica at a time', async () => {
-    const { reconnected, remove } = await startResponders(cluster, directory, 'direct', { lifetime: '40s' });
+    const { reconnected, remove } = await startResponders(cluster, directory, 'direct', {
+      lifetime: '40s',
+      isolated: 'false',
+    });
     expect(await reconnected(1)).toEqual(ONE_AT_A_TIME);
     await cluster.restarted('node', await cluster.kill('node'));
     expect(await reconnected(2)).toEqual(ONE_AT_A_TIME);

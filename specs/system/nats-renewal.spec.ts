@@ -44,9 +44,9 @@ afterAll(async () => {
 });
 
 test.concurrent.each([
-  ['relayed', {}, {}],
-  ['proxied', { isolated: 'true' }, {}],
-  ['onhost', {}, { hostNetwork: true }],
+  ['relayed', { isolated: 'false' }, {}],
+  ['proxied', {}, {}],
+  ['onhost', { isolated: 'false' }, { hostNetwork: true }],
 ])('%s replicas take turns for more access, less access and a renewal', async (name, values, more) => {
   const { change, reconnected } = await startResponders(
     cluster,
@@ -80,7 +80,7 @@ test('a pod that has the URL of the relay also loses its connections to announce
     return `${host}:${(listener.address() as AddressInfo).port}`;
   };
   // This process is the pod, and the loopback interface its bridge.
-  const pod = { ips: ['127.0.9.2'], pid: process.pid };
+  const pod = { uid: 'pod', ips: ['127.0.9.2'], pid: process.pid };
   const relay = new RealNatsRelay({ hasBridge: true, pidsOf: async () => [], signal });
   relay.setPodCidr('127.0.9.0/24');
   const relayed = await relay.urlForPods(await listen('127.0.0.1'));

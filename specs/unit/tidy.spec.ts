@@ -215,6 +215,7 @@ const ENTRY_POINTS = [
   'cli/sim/sim-worker.ts',
   'lab/explore/types/type-reader.ts',
   'daemon/dns/main.ts',
+  'daemon/nats-proxy/main.ts',
   'daemon/worker/task-worker.ts',
   'dashboard/app/main.tsx',
   'bench/main.ts',

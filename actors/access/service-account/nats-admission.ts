@@ -4,10 +4,11 @@ import {
   ACTOR_ANNOTATIONS,
   coversSubject,
   declaredGrant,
-  declaresIsolation,
   GRANT_PARTS,
   type GrantPart,
+  ISOLATED_ANNOTATION,
   invalidAnnotation,
+  isExempt,
   NATS_GROUP,
   type NatsGrant,
 } from '../../../schemas/access/nats-grant.ts';
@@ -50,26 +51,31 @@ export const natsGrantAdmission: AdmissionPlugin<ServiceAccount> = {
     if (problem) throw invalid(problem);
     const [grant, service] = [declaredGrant(account), serviceGrantOf(account)];
     const limited = user && !isAdministrator(user) && user;
-    if (!service && !(grant && limited)) return undefined;
+    const exempts = isExempt(annotations) && !isExempt(oldObject?.metadata.annotations);
+    if (!service && !((grant || exempts) && limited)) return undefined;
     const serviceBefore = oldObject && serviceGrantOf(oldObject);
-    // Without isolation, each value gives more than it did, and so counts as new.
-    const endsIsolation =
-      declaresIsolation(oldObject?.metadata.annotations) && !declaresIsolation(annotations);
-    const grantBefore = endsIsolation ? undefined : declaredGrant(oldObject);
+    const grantBefore = declaredGrant(oldObject);
     return waitForCurrentView(host).then(() => {
       const { view } = host;
+      if (limited && exempts) refuseExemption(view, id, limited);
       if (limited)
         refuseIfMissing(id, limited, [
           ...(grant ? missingNatsRules(view, limited, id.namespace, grant, grantBefore) : []),
-          ...(service
-            ? missingKindRules(view, limited, service, endsIsolation ? undefined : serviceBefore)
-            : []),
+          ...(service ? missingKindRules(view, limited, service, serviceBefore) : []),
         ]);
       const conflict = service && hostedElsewhere(view, service, serviceBefore);
       if (conflict) throw invalid(conflict);
     });
   },
 };
+
+/** An exempt pod can damage the streams of every namespace, so no rule short of `cluster-admin` is enough. */
+function refuseExemption(view: View, id: ActorId, user: UserInfo): void {
+  if (grantFor(view, user, { verb: '*', group: '*', resource: '*' })) return;
+  const reason = `only a cluster administrator may set ${ISOLATED_ANNOTATION} to "false"`;
+  const text = `serviceaccounts "${id.name}" is forbidden: ${reason}, which lets pods affect all streams`;
+  throw new TroupeError('FORBIDDEN', text, { details: { name: id.name, kind: id.plural } });
+}
 
 function refuseIfMissing(id: ActorId, user: UserInfo, missing: readonly string[]): void {
   if (missing.length === 0) return;

@@ -11,7 +11,6 @@ import {
   annotationProblems,
   coversSubject,
   declaredGrant,
-  declaresIsolation,
   grantFrom,
 } from '../../../schemas/access/nats-grant.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
@@ -38,6 +37,8 @@ export type IssuedToPod = {
   readonly signer: string;
   /** When the last credential for this key expires, in epoch milliseconds. */
   readonly expiresAt: number;
+  /** Set if the pod's account was exempt from isolation. */
+  readonly isExempt?: boolean;
   /** Set if the key is also a user of the cluster's account: the ID in its subjects, which the pod keeps for life. */
   readonly credential?: string;
   /** Set if the pod's node closes its connections after a renewal. */
@@ -53,7 +54,6 @@ export type IssuedToPod = {
 export type PodAccess = Permissions & {
   /** The kinds that it may host. Set if the key is also a user of the cluster's account. */
   readonly kinds?: readonly string[];
-  readonly isIsolated: boolean;
 };
 
 declare module '../../../schemas/kind-types.ts' {
@@ -108,17 +108,16 @@ export function podPermissions(account: Account, cluster: string, uid: string): 
 }
 
 export function podAccess(account: Account, cluster: string, uid: string): PodAccess {
-  const isIsolated = declaresIsolation(account.metadata.annotations);
-  return { ...podPermissions(account, cluster, uid), kinds: serviceGrantOf(account)?.kinds, isIsolated };
+  return { ...podPermissions(account, cluster, uid), kinds: serviceGrantOf(account)?.kinds };
 }
 
-/** True if `outer` allows everything that `inner` does, and its pod connects in the same way. */
+/** True if `outer` allows everything that `inner` does. */
 export function coversAccess(outer: PodAccess, inner: PodAccess): boolean {
   const covers = (verb: 'publish' | 'subscribe') =>
     inner[verb].every((subject) => outer[verb].some((wider) => coversSubject(wider, subject)));
   const coversKinds =
     !inner.kinds || (!!outer.kinds && inner.kinds.every((kind) => outer.kinds!.includes(kind)));
-  return outer.isIsolated === inner.isIsolated && coversKinds && covers('publish') && covers('subscribe');
+  return coversKinds && covers('publish') && covers('subscribe');
 }
 
 /** The permissions of the pod's credential for actors. */

@@ -16,9 +16,9 @@ import { declaredActorGrant } from '../../../schemas/access/actor-grant.ts';
 import {
   declaredGrant,
   declaredLifetimeMs,
-  declaresIsolation,
   hashedParts,
   ISOLATED_ANNOTATION,
+  isExempt,
 } from '../../../schemas/access/nats-grant.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -167,8 +167,9 @@ export class PodCredentials {
     const problem = identityProblem(account, cluster);
     if (problem)
       throw new TroupeError('INVALID', `ServiceAccount "${account.metadata.name}" is invalid: ${problem}`);
-    const isIsolated = declaresIsolation(account.metadata.annotations);
-    const { canIsolate, canReconnect, replaces } = decode(data) as NodeSupport;
+    const { canIsolate, keepsIsolation, canReconnect, replaces } = decode(data) as NodeSupport;
+    const exempt = isExempt(account.metadata.annotations);
+    const isIsolated = keepsIsolation ? !exempt : asksForIsolation(account);
     if (isIsolated && !canIsolate)
       throw new TroupeError('SETUP', `node "${node}" does not support ${ISOLATED_ANNOTATION}: upgrade it`);
     const lifetimeMs = declaredLifetimeMs(account.metadata.annotations);
@@ -193,6 +194,7 @@ export class PodCredentials {
       grant,
       signer: signer.id(),
       credential,
+      ...(exempt && { isExempt: true }),
       ...(canReconnect && { reconnects }),
     };
     await updatePlainRecord(bucket, { plural: POD_CREDENTIALS, namespace: '', name: keyName }, (before) => {
@@ -346,13 +348,15 @@ export class PodCredentials {
     if (!this.timer && view.count(POD_CREDENTIALS) > 0) this.schedule(REPEAT_MS);
   }
 
-  /** Notifies the nodes of pods whose last credential has another grant or signing key. */
+  /** Notifies the nodes of pods whose last credential has another grant, signing key or exemption. */
   private notifyNodes(): void {
-    const { bus, cluster, signer } = this.options;
+    const { bus, cluster, signer, view } = this.options;
     const signerId = signer.id();
-    for (const { pod, grant, signer: signedBy } of this.newest().values()) {
+    for (const { pod, grant, signer: signedBy, isExempt: wasExempt = false } of this.newest().values()) {
       const current = this.currentGrant(pod);
-      if (!current || (grant === current && signedBy === signerId)) continue;
+      if (!current) continue;
+      const { annotations } = accountOfPod(view, pod)!.record.object.metadata;
+      if (grant === current && signedBy === signerId && wasExempt === isExempt(annotations)) continue;
       const node = this.podOf(pod)!.spec!.nodeName!;
       bus.publish(subjectsOf(cluster).podCredentialChanged(node, pod.uid), encode({}));
     }
@@ -373,7 +377,11 @@ export class PodCredentials {
 const grantHashOf = summarize(({ record: { object: account } }): string | undefined => {
   const [grant, actors] = [declaredGrant(account), declaredActorGrant(account.metadata.annotations)];
   if (!grant && !actors) return undefined;
-  // An isolated pod needs a key that it has never had.
-  const isIsolated = declaresIsolation(account.metadata.annotations) || undefined;
+  const isIsolated = asksForIsolation(account) || undefined;
   return sha256(JSON.stringify({ ...hashedParts(grant), kinds: actors?.kinds, isIsolated })).slice(0, 32);
 });
+
+// COMPAT(0.11.0): its agents isolate only these pods, and its hosts revoke a key whose hash they compute otherwise.
+function asksForIsolation({ metadata }: KubeObject): boolean {
+  return metadata.annotations?.[ISOLATED_ANNOTATION] === 'true';
+}

@@ -79,6 +79,7 @@ export interface WithdrawnGateway {
 
 /** Where the connections of a pod are. */
 export interface ConnectedPod {
+  readonly uid: string;
   readonly ips: readonly string[];
   /** A process in the pod's network namespace, if the runtime reports one. */
   readonly pid?: number;
@@ -92,15 +93,22 @@ export interface NatsConnections {
   close(): Promise<void>;
 }
 
-/** Lets pods reach NATS servers that listen on this computer's loopback address. */
+/** The address of the node's NATS proxy, and those at which a pod would reach the servers without it. */
+export interface ProxyRoute {
+  readonly proxy: Pick<Target, 'ip' | 'port'>;
+  readonly servers: readonly Pick<Target, 'ip' | 'port'>[];
+}
+
+/** Lets pods reach NATS: isolated pods through the node's proxy, and the others directly or through a relay. */
 export interface NatsRelay {
   /** Resolves to the URL at which pods reach the server. Errors: `SETUP` if they cannot. */
   urlForPods(url: string): Promise<string>;
   /**
    * Connects for the pod with this UID, and resolves to the credential and server that the pod gets instead.
-   * Errors: `SETUP`. Without this method, isolated pods do not start.
+   * The servers of a credential that `isSaved` may be outdated. Errors: `SETUP`. Without this method, only the pods of
+   * an exempt ServiceAccount start.
    */
-  isolate?(uid: string, credential: PodCredential): Promise<PodCredential>;
+  isolate?(uid: string, credential: PodCredential, isSaved?: boolean): Promise<PodCredential>;
   /** Forgets the pod's credential, if it has one. */
   release?(uid: string): void;
   /**
@@ -113,6 +121,21 @@ export interface NatsRelay {
    * @internal
    */
   onSubscribed?(listener: (uid: string) => void): () => void;
+  /**
+   * Calls `listener` with the reason when the proxy has lost its connections, or cannot start.
+   * @internal
+   */
+  onProxyFailure?(listener: (reason: string) => void): () => void;
+  /**
+   * Calls `listener` before `isolate` resolves with other servers than before.
+   * @internal
+   */
+  onProxyRoute?(listener: (route: ProxyRoute) => void): () => void;
+  /**
+   * Whether one of these URLs accepts a connection.
+   * @internal
+   */
+  isReachable?(urls: readonly string[]): Promise<boolean>;
   /**
    * Finds the pod's connections to these URLs. Errors: `SETUP`. Without this method, the servers close a connection
    * when its credential expires, and any change of the access revokes that credential.

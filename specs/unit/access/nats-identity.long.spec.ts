@@ -22,6 +22,8 @@ let options: AgentOptions;
 let agent: Agent;
 let signing: PodCredentials;
 let signerId = 'first';
+let server = 'nats://127.0.0.1:4222';
+const events: string[] = [];
 /** The revoked keys, as the servers have them. */
 let revoked: string[] = [];
 const runs = new Map<string, ContainerConfig[]>();
@@ -39,7 +41,7 @@ function startSigning({ hasClusterKey = true } = {}): void {
     id: () => signerId,
     sign: async (user) => ({ publicKey: user.keyName, creds: JSON.stringify({ ...user, signerId }) }),
     signInCluster: hasClusterKey ? (user) => signer.sign(user) : undefined,
-    connection: () => ({ servers: ['nats://127.0.0.1:4222'], ca: 'PEM' }),
+    connection: () => ({ servers: [server], ca: 'PEM' }),
     publishRevocations: async () => (revoked = Object.keys(signing.revocations())),
   };
   signing = new PodCredentials({ ...world, cluster: 'dev', bucket, view, signer });
@@ -52,9 +54,22 @@ beforeAll(async () => {
     runs.set(config.name, [...(runs.get(config.name) ?? []), config]);
     return config.name.startsWith('brief') ? { exitAfterMs: 20_000 } : {};
   };
-  const natsRelay = { urlForPods: async (url: string) => url.replace('127.0.0.1', '10.244.0.1') };
+  const natsRelay = {
+    urlForPods: async (url: string) => url.replace('127.0.0.1', '10.244.0.1'),
+    isReachable: async (urls: readonly string[]) => urls.includes('nats://stays:4222'),
+  };
+  const recordEvent: AgentOptions['recordEvent'] = ({ name }, { reason }) =>
+    void events.push(`${name} ${reason}`);
   const drivers = simulatedDrivers({ world, node: 'real', images: { app: { run } } });
-  options = { ...drivers, world, cluster: 'dev', node: 'real', shards: limits.shards, natsRelay };
+  options = {
+    ...drivers,
+    world,
+    cluster: 'dev',
+    node: 'real',
+    shards: limits.shards,
+    natsRelay,
+    recordEvent,
+  };
   agent = await settle(startAgent(options));
   await agent.ready;
   startSigning();
@@ -66,8 +81,10 @@ afterAll(async () => {
   await cluster.close();
 });
 
-function account(name: string, values: Record<string, string>) {
-  const entries = Object.entries(values).map(([key, value]) => [`nats.troupe.dev/${key}`, value]);
+/** The node has no proxy at first, so an account is exempt unless `isolated` is undefined. */
+function account(name: string, values: Record<string, string | undefined>) {
+  const declared = Object.entries({ isolated: 'false', ...values }).filter(([, value]) => value);
+  const entries = declared.map(([key, value]) => [`nats.troupe.dev/${key}`, value]);
   return {
     apiVersion: 'v1',
     kind: 'ServiceAccount',
@@ -306,11 +323,30 @@ test('a pod that started before its account gets the identity when its container
   expect(credential('brief-early').name).toBe('pod/default/brief-early');
 });
 
-describe('an isolated account', () => {
-  const values = { publish: 'a', isolated: 'true' };
+test('a pod whose address for NATS has gone is restarted, unless it runs only once', async () => {
+  const restartAt = async (url: string) => {
+    server = url;
+    await settle(agent.stop({ leavePods: true }));
+    agent = await settle(startAgent(options));
+    await cluster.advance('10s');
+  };
+  const first = server;
+  await start('moved', { publish: 'a' });
+  await start('once', { publish: 'a' }, { restartPolicy: 'Never' });
+  await restartAt('nats://stays:4222');
+  expect([variables('moved').NATS_URL, runs.get('once')!.length]).toEqual(['nats://stays:4222', 1]);
+  expect(events).toEqual(expect.arrayContaining(['moved NatsAddressChanged', 'once NatsAddressChanged']));
+  await restartAt(first);
+  expect(runs.get('moved')).toHaveLength(2);
+});
+
+describe('an account that is not exempt', () => {
+  const values = { publish: 'a', isolated: undefined };
   const kept = new Map<string, any>();
   const restart = async () => {
+    const admitted = kept.size;
     await settle(agent.stop({ leavePods: true }));
+    expect(kept.size).toBe(admitted);
     kept.clear();
     const natsRelay: AgentOptions['natsRelay'] = {
       ...options.natsRelay!,
@@ -326,25 +362,56 @@ describe('an isolated account', () => {
     await createPod('early');
     await cluster.advance('5s');
     const { status } = await cluster.pod('early').until(() => true);
-    expect(status!.containerStatuses![0]!.state!.waiting!.message).toContain(
-      'does not support nats.troupe.dev/isolated',
+    expect(status!.containerStatuses![0]!.state!.waiting!.message).toMatch(
+      /this node has no NATS proxy.* nats.troupe.dev\/isolated: "false"/,
     );
+    await cluster.apply(account('early', { publish: 'a' }));
+    await cluster.pod('early').until((pod) => pod.status?.phase === 'Running');
     await cluster.delete('pods', 'early');
     await cluster.advance('40s');
   });
 
-  test('the node keeps a new key from the pod, also across a restart while no host signs', async () => {
+  test('a running pod keeps its way to connect and its key, and gets an Event', async () => {
     await restart();
-    const { uid = '' } = (await start('confined', { publish: 'a' })).metadata;
-    const { keyName } = credential('confined');
-    await cluster.apply(account('confined', values));
-    await cluster.advance('3s');
-    const real = kept.get(uid);
-    expect([credential('confined'), revoked.includes(keyName), revoked.includes(real.keyName)]).toEqual([
+    await start('older', { publish: 'a' });
+    const { uid = '' } = (await start('newer', values)).metadata;
+    const keys = [credential('older').keyName, kept.get(uid).keyName];
+    await cluster.apply(account('older', values));
+    await cluster.apply(account('newer', { publish: 'a' }));
+    await cluster.advance('20s');
+    await restart();
+    await cluster.advance('20s');
+    expect([credential('older').keyName, kept.get(uid).keyName, credential('newer')]).toEqual([
+      ...keys,
       'substitute',
-      true,
-      false,
     ]);
+    expect(revoked.filter((key) => keys.includes(key))).toEqual([]);
+    expect(events).toEqual(expect.arrayContaining(['older NotIsolated', 'newer StillIsolated']));
+  });
+
+  test('an agent of 0.11 gets the answer that a host of 0.11 gives', async () => {
+    const { world, limits } = kernel();
+    const client = new AgentClient({
+      world,
+      cluster: 'dev',
+      node: 'real',
+      shards: limits.shards,
+      limits: AGENT_LIMITS,
+    });
+    const { uid = '' } = (await cluster.get('pods', 'older')).metadata;
+    const ask = async () => {
+      const request = { namespace: 'default', name: 'older', uid, canIsolate: true };
+      return (await settle(client.podCredential(request))).credential!.isIsolated;
+    };
+    expect(await ask()).toBe(false);
+    await cluster.apply(account('older', { publish: 'a', isolated: 'true' }));
+    expect(await ask()).toBe(true);
+  });
+
+  test('the node keeps the key from the pod, also across a restart while no host signs', async () => {
+    const { uid = '' } = (await start('confined', values)).metadata;
+    const real = kept.get(uid);
+    expect([credential('confined'), variables('confined').NATS_URL]).toEqual(['substitute', 'proxy']);
     signing.stop();
     await restart();
     expect(kept.get(uid)).toEqual(real);
@@ -354,18 +421,20 @@ describe('an isolated account', () => {
     expect(kept.has(uid)).toBe(false);
   });
 
-  test('ending the isolation takes the rules for all of its values', async () => {
-    await cluster.apply(grantOf('bob', [rule('update', 'serviceaccounts')], 'default'));
-    const bob = clientOf({ ...kernel().world, cluster: 'dev', onBehalfOf: { username: 'bob', groups: [] } });
-    await settle(bob.replace(account('confined', { ...values, lifetime: '1m' })));
-    await expect(settle(bob.replace(account('confined', { publish: 'a' })))).rejects.toMatchObject({
-      code: 'FORBIDDEN',
-    });
-    const calls = 'carts.example.dev';
-    await cluster.create(account('confined-caller', { calls, isolated: 'true' }));
-    await expect(
-      settle(bob.replace(account('confined-caller', { calls, isolated: 'false' }))),
-    ).rejects.toThrow('"carts/send"');
+  test('only an administrator exempts it', async () => {
+    const as = (username: string) =>
+      clientOf({ ...kernel().world, cluster: 'dev', onBehalfOf: { username, groups: [] } });
+    await cluster.apply(grantOf('bob', [rule('*', '*', '*')], 'default'));
+    await cluster.apply(grantOf('bob', [rule('*', '*', 'nats.troupe.dev')]));
+    await cluster.apply(grantOf('root', [rule('*', '*', '*')]));
+    const refusal = { code: 'FORBIDDEN', message: expect.stringContaining('only a cluster administrator') };
+    await expect(settle(as('bob').create(account('empty', {})))).rejects.toMatchObject(refusal);
+    await expect(settle(as('bob').replace(account('confined', { publish: 'a' })))).rejects.toMatchObject(
+      refusal,
+    );
+    await settle(as('root').replace(account('confined', { publish: 'a' })));
+    await settle(as('bob').replace(account('confined', { publish: 'b' })));
+    await settle(as('bob').replace(account('confined', values)));
   });
 });
 

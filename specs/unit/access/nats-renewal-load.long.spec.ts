@@ -4,6 +4,7 @@ import { startAgent } from '../../../actors/node/agent/agent.ts';
 import { ViewEntry } from '../../../actors/runtime/store/view/view-entry.ts';
 import { simulatedDrivers } from '../../../library/simulated-node.ts';
 import { Semaphore } from '../../../messaging/semaphore.ts';
+import type { PodCredential } from '../../../schemas/protocols/nats-identity.ts';
 import { apiWorld } from '../../support/api-world.ts';
 
 const LIFETIME_MS = 60_000;
@@ -35,6 +36,7 @@ async function replicas(count: number) {
   };
   const natsRelay = {
     urlForPods: async (url: string) => url,
+    isolate: async (_: string, credential: PodCredential) => credential,
     connectionsOf: async () => ({ close: async () => {} }),
   };
   await until((await startAgent({ ...drivers, ...options, natsRelay })).ready);

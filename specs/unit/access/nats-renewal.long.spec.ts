@@ -47,7 +47,11 @@ async function restart(): Promise<void> {
 }
 
 function declare(publish: string) {
-  const annotations = { 'nats.troupe.dev/publish': publish, 'nats.troupe.dev/lifetime': '2m' };
+  const annotations = {
+    'nats.troupe.dev/publish': publish,
+    'nats.troupe.dev/lifetime': '2m',
+    'nats.troupe.dev/isolated': 'false',
+  };
   return cluster.apply({
     apiVersion: 'v1',
     kind: 'ServiceAccount',
@@ -139,14 +143,23 @@ test('a return to the earlier access revokes the wider keys within 10 s, after t
   expect(Object.keys(signing.revocations())).toEqual(expect.arrayContaining(wider));
 });
 
-test('a new agent and a new signing key each start a round at once', async () => {
+test('a new agent closes no connection, and a new signing key starts a round at once', async () => {
+  const from = closed.length;
+  await restart();
+  await cluster.advance('20s');
+  expect(closed.slice(from)).toEqual([]);
+  signerId = 'third';
+  signing.updateSoon();
+  expect(gaps(await turnsIn('20s'))).toEqual([5, 5]);
+});
+
+test('a new agent closes the connections whose turn its predecessor has missed', async () => {
+  await declare('a.b, f');
+  await cluster.advance('1500ms');
   const from = closed.length;
   await restart();
   await cluster.advance('20s');
   expect(closed.slice(from)).toHaveLength(3);
-  signerId = 'third';
-  signing.updateSoon();
-  expect(gaps(await turnsIn('20s'))).toEqual([5, 5]);
 });
 
 test('less access is revoked within 10 s while the agent is down', async () => {

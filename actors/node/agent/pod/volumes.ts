@@ -13,9 +13,17 @@ export function createPodVolumes(worker: PodScope): PodVolumes {
     lastKnown: worker.lastKnown,
     signal: () => worker.signal,
     recordEvent: (type, reason, message) => worker.recordEvent(type, reason, message),
+    restartContainers: () => restartContainers(worker),
     onChange: () => worker.send({ type: 'volumes.changed' }),
     onExceeded: (message) => evict(worker, message),
   });
+}
+
+/** An ephemeral container is never restarted. */
+function restartContainers({ node, pod, containers }: PodScope): void {
+  for (const unit of containers)
+    if (!pod.spec!.ephemeralContainers?.some(({ name }) => name === unit.name))
+      unit.send({ type: 'container.outdated', at: node.clock.now() });
 }
 
 /** Returns a function that resolves the volume mounts for a run of the container. */

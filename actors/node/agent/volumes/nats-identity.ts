@@ -1,8 +1,10 @@
 // The NATS identity of one pod: requests its credential, keeps the files up to date on tmpfs, and provides the mount
-// and the variables of its containers.
+// and the variables of its containers. Those have the pod's address for NATS, so a pod that has its files stays
+// isolated, or stays without the proxy, whatever its account declares later.
 import { encode } from '../../../../messaging/envelope.ts';
-import type { Subscription, Timer } from '../../../../messaging/ports.ts';
+import type { Timer } from '../../../../messaging/ports.ts';
 import { afterEitherClock } from '../../../../messaging/wall-clock.ts';
+import { ISOLATED_ANNOTATION } from '../../../../schemas/access/nats-grant.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import {
@@ -16,22 +18,33 @@ import {
 import type { Mount } from '../../ports/runtime.ts';
 import type { VolumeFile } from '../../ports/volumes.ts';
 import { ConfigProblem } from '../container/security.ts';
-import { NatsReconnects } from './nats-reconnects.ts';
+import { type InUse, NatsReconnects } from './nats-reconnects.ts';
 import type { PodVolumesOptions } from './options.ts';
 import { tokenAccess } from './payload.ts';
 import { memoryFolder } from './sources.ts';
 
 /** Not below `/run/secrets`, which containers often mount read-only. */
 const MOUNT_PATH = '/var/run/troupe.dev/nats';
-/** A client gets at least the other half of the lifetime, and so does an outage of the signing hosts. */
-const RENEW_AT = 0.5;
 const RETRY_FIRST_MS = 500;
 const RETRY_MAX_MS = 30_000;
 const KEPT_FILE = 'credential.json';
+const STATE_FILE = 'state.json';
 const PUBLIC_MODE = 0o644;
 const NO_SIGNER = 'no host with a signing key responds (on your own NATS servers, see --nats-signing-key)';
+const EXEMPT = `an administrator can exempt its ServiceAccount with the annotation ${ISOLATED_ANNOTATION}: "false"`;
 
 type Variables = ReadonlyMap<string, string>;
+/** What a running container knows of the servers. */
+type Address = Pick<PodContext, 'url' | 'ca'>;
+
+/** What the next agent takes over, besides the credential of an isolated pod. */
+interface KeptState {
+  readonly inUse: InUse;
+  readonly address?: Address;
+}
+
+/** `due`: half of the lifetime has passed. `change`: a host has reported one. `check`: the servers may have moved. */
+type Cause = 'due' | 'change' | 'check';
 
 export class PodNatsIdentity {
   private readonly options: PodVolumesOptions;
@@ -43,21 +56,31 @@ export class PodNatsIdentity {
   /** The renewal that has not begun yet. A host repeats its notification until it has issued the credential. */
   private waiting: Promise<Variables> | undefined;
   private restored = Promise.resolve();
-  private subscription: Subscription | undefined;
+  /** Undefined until the files exist. */
+  private isIsolated: boolean | undefined;
+  private address: Address | undefined;
+  /** The real credential of an isolated pod. */
+  private kept: PodCredential | undefined;
+  /** Whether the pod has an Event that says that its account now declares the other way to connect. */
+  private hasReportedDifference = false;
+  private unsubscribes: (() => void)[] | undefined;
   private timer: Timer | undefined;
   private failures = 0;
   private isStopped = false;
 
   constructor(options: PodVolumesOptions) {
     this.options = options;
-    this.reconnects = new NatsReconnects(options, () => this.renewInBackground());
+    this.reconnects = new NatsReconnects(options, {
+      onUnable: () => this.renewInBackground('change'),
+      onClosed: () => (this.renewing = this.renewing.then(() => this.keep()).catch(() => {})),
+    });
   }
 
   /** Resolves once the files exist. Undefined if the pod has no identity. Errors: a `ConfigProblem`. */
   variables(): Promise<Variables> | undefined {
     const { declaration } = this;
     if (declaration === undefined) return undefined;
-    const variables = this.restored.then(() => (this.current?.size ? this.current : this.renew()));
+    const variables = this.restored.then(() => (this.current?.size ? this.current : this.renew('change')));
     return declaration === 'true' ? variables : variables.catch(() => new Map());
   }
 
@@ -78,24 +101,31 @@ export class PodNatsIdentity {
     };
     const restore = async () => {
       const [context, actors] = [await read('context.json'), await read('actors.json')];
-      if (context) this.current ??= variablesOf({ context, actors });
-      const kept = await read(KEPT_FILE, this.keptFolder);
-      if (kept && !this.isStopped) await natsIdentities!.relay.isolate?.(this.uid, kept);
+      if (!context) return;
+      this.current ??= variablesOf({ context, actors });
+      this.kept = await read(KEPT_FILE, this.keptFolder);
+      this.isIsolated = Boolean(this.kept);
+      const state: KeptState | undefined = await read(STATE_FILE, this.keptFolder);
+      this.address = state?.address ?? { url: context.url, ca: context.ca };
+      this.reconnects.resume(state?.inUse ?? {});
+      if (this.kept && !this.isStopped) await natsIdentities!.relay.isolate?.(this.uid, this.kept, true);
     };
     // A file that cannot be read is replaced by the renewal.
     this.restored = restore()
       .catch(() => {})
       .then(() => {
-        if (this.current) this.renewInBackground();
+        if (this.current) this.renewInBackground('check');
       });
   }
 
-  stop(): void {
+  /** With `leavesPod`, the proxy keeps serving the pod until the next agent takes over. */
+  stop({ leavesPod = false } = {}): void {
+    if (this.isStopped) return;
     this.isStopped = true;
     this.timer?.cancel();
     this.reconnects.stop();
-    this.subscription?.unsubscribe();
-    this.options.node.natsIdentities?.relay.release?.(this.uid);
+    for (const unsubscribe of this.unsubscribes ?? []) unsubscribe();
+    if (!leavesPod) this.options.node.natsIdentities?.relay.release?.(this.uid);
   }
 
   private get uid(): string {
@@ -112,32 +142,34 @@ export class PodNatsIdentity {
     return `${memoryFolder(this.uid)}/nats.identity`;
   }
 
-  /** Holds the credential of an isolated pod for the next agent. No container mounts it. */
+  /** Holds the state and the credential of an isolated pod for the next agent. No container mounts it. */
   private get keptFolder(): string {
     return `${memoryFolder(this.uid)}/nats.isolated`;
   }
 
-  private renewInBackground(): void {
+  private renewInBackground(cause: Cause): void {
     if (this.waiting) return;
-    this.renew().catch(({ message }: Error) => {
+    this.renew(cause).catch(({ message }: Error) => {
       if (this.isStopped) return;
-      this.options.recordEvent('Warning', 'FailedNatsCredential', message);
-      this.renewAfter(backOff(this.failures++, RETRY_FIRST_MS, RETRY_MAX_MS));
+      // Hosts often start after the agent, which does no harm to a credential that is not due.
+      if (cause !== 'check' || this.reconnects.untilRenewalMs === 0)
+        this.options.recordEvent('Warning', 'FailedNatsCredential', message);
+      this.renewAfter(backOff(this.failures++, RETRY_FIRST_MS, RETRY_MAX_MS), cause);
     });
   }
 
-  private renewAfter(delayMs: number): void {
+  private renewAfter(delayMs: number, cause: Cause): void {
     this.timer?.cancel();
     if (!this.isStopped)
-      this.timer = afterEitherClock(this.options.node.clock, delayMs, () => this.renewInBackground());
+      this.timer = afterEitherClock(this.options.node.clock, delayMs, () => this.renewInBackground(cause));
   }
 
-  private renew(): Promise<Variables> {
+  private renew(cause: Cause): Promise<Variables> {
     if (this.waiting) return this.waiting;
     const renewed = this.renewing
       .then(() => {
         this.waiting = undefined;
-        return this.request();
+        return this.request(cause);
       })
       .catch((error: Error) => {
         const hasNoSigner = hasCode(error, 'UNAVAILABLE') && error.details.noResponders;
@@ -148,57 +180,137 @@ export class PodNatsIdentity {
     return renewed;
   }
 
-  private async request(): Promise<Variables> {
+  private subscribe(): (() => void)[] {
+    const { node, recordEvent } = this.options;
+    const { client, bus, relay } = node.natsIdentities!;
+    const changed = client.subjects.podCredentialChanged(node.node, this.uid);
+    const changes = bus.subscribe(changed, () => this.renewInBackground('change'));
+    const offFailure = relay.onProxyFailure?.((reason) => {
+      if (!this.isIsolated) return;
+      recordEvent('Warning', 'NatsProxyFailed', `The connections to NATS are lost: ${reason}`);
+      // This fails, and so keeps reporting, for as long as there is no proxy.
+      this.renewInBackground('change');
+    });
+    const offStatus = bus.onStatus((status) => {
+      if (status === 'connected' && this.current?.size) this.renewInBackground('check');
+    });
+    return [() => changes.unsubscribe(), () => offFailure?.(), offStatus];
+  }
+
+  private async request(cause: Cause): Promise<Variables> {
     if (this.isStopped) return new Map();
-    const { node, pod } = this.options;
-    const { client, bus } = node.natsIdentities!;
-    const { namespace = 'default', name, uid = '' } = pod().metadata;
-    const changed = client.subjects.podCredentialChanged(node.node, uid);
-    this.subscription ??= bus.subscribe(changed, () => this.renewInBackground());
+    const { namespace = 'default', name, uid = '' } = this.options.pod().metadata;
+    this.unsubscribes ??= this.subscribe();
     const { credential, isSaved } = await this.fetch({ namespace, name, uid });
-    this.failures = 0;
     if (!credential) {
       // The account may declare an identity again while containers have the files mounted.
-      if (this.current) this.renewAfter(RETRY_MAX_MS);
+      if (this.current) this.renewAfter(RETRY_MAX_MS, 'change');
       this.current &&= new Map();
+      this.failures = 0;
       return new Map();
     }
     if (this.isStopped) return new Map();
-    const given = await this.forPod(credential);
+    const isIsolated = this.isIsolated ?? credential.isIsolated === true;
+    const given = await (isIsolated ? this.isolate(credential, isSaved) : this.direct(credential));
     if (this.isStopped) return new Map();
-    const group = pod().spec?.securityContext?.fsGroup;
     const contexts = contextsOf(given, namespace);
-    await node.volumes.makeDirectory(this.folder, { mode: 0o755, group });
-    const write = async () =>
-      void (await node.volumes.publish(this.folder, this.filesOf(given, contexts), group));
+    this.kept = isIsolated ? credential : undefined;
+    this.address ??= { url: contexts.context.url, ca: contexts.context.ca };
+    const write = () => this.write(given, contexts);
     // The proxy announces no servers to an isolated pod.
-    const servers = [...given.servers, ...((!credential.isIsolated && credential.advertised) || [])];
-    if (this.current) await this.reconnects.replace(credential, servers, write);
-    else await write().then(() => this.reconnects.start(credential, isSaved));
-    this.renewAfter(isSaved ? RETRY_FIRST_MS : credential.lifetimeMs * RENEW_AT);
+    const servers = [...given.servers, ...((!isIsolated && credential.advertised) || [])];
+    const isFirst = !this.current;
+    if (isFirst) {
+      this.reconnects.start(credential, isSaved);
+      // The next agent takes a pod that has files and no kept credential as one without the proxy.
+      await this.keep().then(write);
+    } else if (cause === 'due' || !this.current!.size || !this.reconnects.canKeep(credential))
+      await this.reconnects.replace(credential, servers, write);
+    // The substitute is still the same, and Troupe's own client would move to new connections for new files.
+    else if (!isIsolated) await write();
+    this.isIsolated = isIsolated;
     this.current = variablesOf(contexts);
+    if (!isFirst) {
+      this.reportDifference(credential);
+      await this.followAddress(contexts.context);
+      await this.keep();
+    }
+    this.failures = 0;
+    this.renewAfter(isSaved ? RETRY_FIRST_MS : this.reconnects.untilRenewalMs, 'due');
     return this.current;
   }
 
-  /** The credential and the addresses that the pod gets. */
-  private async forPod(credential: PodCredential): Promise<PodCredential> {
-    const { volumes, natsIdentities } = this.options.node;
-    const { relay } = natsIdentities!;
-    if (!credential.isIsolated) {
-      // The pod may have been isolated before.
-      relay.release?.(this.uid);
-      if (this.current) await volumes.remove(this.keptFolder);
-      const servers = await Promise.all(credential.servers.map((url) => relay.urlForPods(url)));
-      return { ...credential, servers };
+  /** Resolves to the substitute, with the address of the proxy. */
+  private async isolate(credential: PodCredential, isSaved?: boolean): Promise<PodCredential> {
+    const { relay } = this.options.node.natsIdentities!;
+    try {
+      if (!relay.isolate) throw new Error('this node has no NATS proxy');
+      return await relay.isolate(this.uid, credential, isSaved);
+    } catch (cause) {
+      if (this.isIsolated) throw cause;
+      throw new Error(`the pod is isolated, and ${(cause as Error).message}. Otherwise, ${EXEMPT}`, {
+        cause,
+      });
     }
-    const substitute = await relay.isolate!(this.uid, credential);
-    if (this.isStopped) return substitute;
+  }
+
+  private async direct(credential: PodCredential): Promise<PodCredential> {
+    const { relay } = this.options.node.natsIdentities!;
+    // The pod may have waited for the proxy before its account was exempted.
+    relay.release?.(this.uid);
+    return {
+      ...credential,
+      servers: await Promise.all(credential.servers.map((url) => relay.urlForPods(url))),
+    };
+  }
+
+  private reportDifference({ isIsolated = false }: PodCredential): void {
+    const differs = isIsolated !== this.isIsolated;
+    if (differs && !this.hasReportedDifference) {
+      const { recordEvent } = this.options;
+      const text = (state: string) => `The pod ${state} until it is replaced`;
+      if (isIsolated)
+        recordEvent('Warning', 'NotIsolated', text('started without the NATS proxy, and is not isolated'));
+      else recordEvent('Normal', 'StillIsolated', text('started with the NATS proxy, and stays isolated'));
+    }
+    this.hasReportedDifference = differs;
+  }
+
+  /** Restarts the containers if the address in their variables no longer works. */
+  private async followAddress({ url, ca }: Address): Promise<void> {
+    const { node, pod, recordEvent } = this.options;
+    const before = this.address!;
+    const urls = before.url.split(',');
+    const isListed = url.split(',').some((one) => urls.includes(one));
+    if (before.ca === ca && (isListed || ((await node.natsIdentities!.relay.isReachable?.(urls)) ?? true)))
+      return;
+    if (this.isStopped) return;
+    const runsOnce = pod().spec!.restartPolicy === 'Never';
+    const change = before.url === url ? 'has other TLS settings' : `has moved from ${before.url} to ${url}`;
+    const result = runsOnce ? 'replace the pod, whose restartPolicy is Never' : 'restarting the containers';
+    recordEvent(runsOnce ? 'Warning' : 'Normal', 'NatsAddressChanged', `NATS ${change}: ${result}`);
+    if (runsOnce) return;
+    this.options.restartContainers();
+    this.address = { url, ca };
+  }
+
+  private async write(given: PodCredential, contexts: Contexts): Promise<void> {
+    const { volumes } = this.options.node;
+    const group = this.options.pod().spec?.securityContext?.fsGroup;
+    if (this.isStopped) return;
+    await volumes.makeDirectory(this.folder, { mode: 0o755, group });
+    await volumes.publish(this.folder, this.filesOf(given, contexts), group);
+  }
+
+  private async keep(): Promise<void> {
+    if (this.isStopped) return;
+    const { volumes } = this.options.node;
+    const file = (value: unknown) => ({ content: encode(value), mode: 0o600 });
+    const state: KeptState = { inUse: this.reconnects.inUse, address: this.address };
+    const files = new Map([[STATE_FILE, file(state)]]);
+    if (this.kept) files.set(KEPT_FILE, file(this.kept));
     await volumes.makeDirectory(this.keptFolder, { mode: 0o700 });
-    await volumes.publish(
-      this.keptFolder,
-      new Map([[KEPT_FILE, { content: encode(credential), mode: 0o600 }]]),
-    );
-    return substitute;
+    await volumes.publish(this.keptFolder, files);
   }
 
   /** A pod that has no files yet, as after a reboot, gets its saved credential if no host responds. */
@@ -206,12 +318,12 @@ export class PodNatsIdentity {
     const { node, lastKnown } = this.options;
     const id = { plural: 'credentials', name: 'nats' } as const;
     try {
-      const { client, relay } = node.natsIdentities!;
       const support = {
         ...this.reconnects.support(Boolean(this.current)),
-        canIsolate: relay.isolate !== undefined,
+        canIsolate: true,
+        keepsIsolation: true,
       };
-      const { credential } = await client.podCredential({ ...pod, ...support });
+      const { credential } = await node.natsIdentities!.client.podCredential({ ...pod, ...support });
       await lastKnown.save(id, credential);
       return { credential };
     } catch (error) {

@@ -9,26 +9,55 @@ import type { NatsConnections } from '../../ports/proxy.ts';
 import { cgroupOf } from '../pod/sandbox.ts';
 import type { PodVolumesOptions } from './options.ts';
 
-/** Empty if the agent does not know the credential, as after its restart. */
-interface InUse {
+/** A client gets at least the other half of the lifetime, and so does an outage of the signing hosts. */
+const RENEW_AT = 0.5;
+
+/** The oldest credential that a new connection can have. Empty if it is unknown. Times are epoch milliseconds. */
+export interface InUse {
   readonly version?: string;
-  /** In epoch milliseconds. */
+  readonly renewAt?: number;
   readonly expiresAt?: number;
+}
+
+interface Listeners {
+  /** Called when the result of `support` has lost `canReconnect`. */
+  onUnable(): void;
+  /** Called when the connections with a previous credential are closed. */
+  onClosed(): void;
 }
 
 export class NatsReconnects {
   private readonly options: PodVolumesOptions;
-  private readonly onUnable: () => void;
+  private readonly listeners: Listeners;
   private inFile: InUse = {};
   /** The next turn, and when the credential of the oldest connection that it closes expires. */
   private pending: { readonly at: number; readonly timer: Timer; readonly expiresAt?: number } | undefined;
   private hasFailed = false;
   private isStopped = false;
 
-  /** `onUnable` is called when the result of {@link support} has lost `canReconnect`. */
-  constructor(options: PodVolumesOptions, onUnable: () => void) {
+  constructor(options: PodVolumesOptions, listeners: Listeners) {
     this.options = options;
-    this.onUnable = onUnable;
+    this.listeners = listeners;
+  }
+
+  /** What the next agent needs to leave the connections open. Empty while some of them have to be closed. */
+  get inUse(): InUse {
+    return this.pending || this.hasFailed ? {} : this.inFile;
+  }
+
+  /** Zero if the renewal is due. */
+  get untilRenewalMs(): number {
+    return Math.max((this.inFile.renewAt ?? 0) - this.options.node.clock.now(), 0);
+  }
+
+  resume(inUse: InUse): void {
+    this.inFile = inUse;
+  }
+
+  /** Whether the connections can keep the credential that they have, although this one was issued. */
+  canKeep({ version, lifetimeMs }: PodCredential): boolean {
+    const isShorter = this.options.node.clock.now() + lifetimeMs < (this.inFile.expiresAt ?? 0);
+    return version === this.inFile.version && this.untilRenewalMs > 0 && !isShorter;
   }
 
   /** What the node tells the signing host. */
@@ -41,7 +70,10 @@ export class NatsReconnects {
 
   /** Notes the pod's first credential. A saved one has an unknown age. */
   start({ version, lifetimeMs }: PodCredential, isSaved = false): void {
-    this.inFile = isSaved ? {} : { version, expiresAt: this.options.node.clock.now() + lifetimeMs };
+    const now = this.options.node.clock.now();
+    this.inFile = isSaved
+      ? {}
+      : { version, renewAt: now + lifetimeMs * RENEW_AT, expiresAt: now + lifetimeMs };
   }
 
   /** Calls `write` to replace the files, and schedules the turn. `servers` are those that the pod knows. */
@@ -64,7 +96,10 @@ export class NatsReconnects {
     const timer = afterEitherClock(clock, Math.max(at - clock.now(), 0), () => {
       this.pending = undefined;
       connections.close().then(
-        () => (this.hasFailed = false),
+        () => {
+          this.hasFailed = false;
+          this.listeners.onClosed();
+        },
         (error: Error) => this.report(error),
       );
     });
@@ -86,7 +121,7 @@ export class NatsReconnects {
     const found = sandbox();
     if (!found) return undefined;
     const cgroup = pod().spec!.hostNetwork ? cgroupOf(node, pod().metadata.uid!) : undefined;
-    const network = { ips: found.ips, pid: found.pid, cgroup };
+    const network = { uid: pod().metadata.uid!, ips: found.ips, pid: found.pid, cgroup };
     const connections = await node
       .natsIdentities!.relay.connectionsOf?.(network, servers)
       .catch((error: Error) => {
@@ -105,6 +140,6 @@ export class NatsReconnects {
     this.options.recordEvent('Warning', 'FailedNatsCredential', text);
     if (this.hasFailed) return;
     this.hasFailed = true;
-    this.onUnable();
+    this.listeners.onUnable();
   }
 }

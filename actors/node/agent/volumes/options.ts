@@ -12,6 +12,8 @@ export interface PodVolumesOptions {
   readonly lastKnown: LastKnown;
   readonly signal: () => AbortSignal;
   recordEvent(type: 'Normal' | 'Warning', reason: string, message: string): void;
+  /** Restarts the running containers, so that they get new variables. */
+  restartContainers(): void;
   /** Called when a missing object may have appeared. */
   onChange(): void;
   /** Called when a volume exceeds its size limit, so the pod must be evicted. */

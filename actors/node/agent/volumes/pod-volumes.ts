@@ -170,6 +170,7 @@ export class PodVolumes {
 
   /** Stops watching and leaves the volumes in place. */
   stopWatching(): void {
+    this.natsIdentity.stop({ leavesPod: true });
     this.stop();
   }
 

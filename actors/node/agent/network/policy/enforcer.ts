@@ -12,12 +12,14 @@ import { sameJson } from '../../../../../schemas/json.ts';
 import { decodeOrThrow } from '../../../../../schemas/or-throw.ts';
 import { type Isolation, NodePolicies, type Span } from '../../../../../schemas/protocols/network-policy.ts';
 import type { Firewall, FirewallRules } from '../../../ports/firewall.ts';
+import type { ProxyRoute } from '../../../ports/proxy.ts';
 import type { AgentClient } from '../../api/agent-client.ts';
 import { Delivery } from '../../api/delivery.ts';
 import type { PodWorkers } from '../../pod/pod-workers.ts';
 import type { PodWorker } from '../../pod/worker.ts';
 import type { NodeScope, PodToIsolate } from '../../scope.ts';
 import { coalesce } from './coalesce.ts';
+import { withNatsProxy } from './nats-proxy.ts';
 
 const CACHE_FILE = 'network-policies.json';
 /**
@@ -46,6 +48,7 @@ export class PolicyEnforcer {
   private policies: NodePolicies | undefined;
   private saved: NodePolicies | undefined;
   private applied: FirewallRules | undefined;
+  private natsRoute: ProxyRoute | undefined;
   private isCheckDue = false;
   private fetchError: string | undefined;
   private applyError: string | undefined;
@@ -55,6 +58,11 @@ export class PolicyEnforcer {
     const { clock, limits } = options.scope;
     this.options = options;
     this.updates = new Delivery({ clock, limits, send: () => this.fetch().then(this.apply) });
+    options.scope.natsIdentities?.relay.onProxyRoute?.((route) => {
+      this.natsRoute = route;
+      // A failure is reported in the node's condition.
+      if (!this.starting && this.policies?.namespaces.length) this.apply().catch(() => {});
+    });
   }
 
   /** `adopted` resolves when all running pods have been adopted. */
@@ -172,7 +180,8 @@ export class PolicyEnforcer {
     const isolated = holders.filter(([, worker]) => this.isolationOf(worker));
     const pods = isolated.map(([ip, worker]) => ({ ip, ...this.isolationOf(worker) }));
     const addresses = new Map(holders.map(([ip, { uid }]) => [uid, ip]));
-    const rules = { pods, addressSets: currentAddressSets(this.policies, addresses) };
+    const addressSets = currentAddressSets(this.policies, addresses);
+    const rules = withNatsProxy({ pods, addressSets }, this.natsRoute);
     if (sameJson(rules, this.applied)) return;
     const workers = isolated.map(([, worker]) => worker);
     this.applied = undefined;

@@ -1,0 +1,48 @@
+// A node's NATS proxy. Its arguments are BRIDGE POD_CIDR PORT SOCKET VERSION, by which an agent recognizes it. It gets
+// the pods' credentials on that socket, and keeps them only in memory.
+import { createServer, type Socket } from 'node:net';
+import { linesOf } from '../../drivers/dns/real-framing.ts';
+import { IsolationProxy } from '../../drivers/network/nats-isolation/proxy.ts';
+import type { ProxyCalls, ProxyReply, ProxyRequest } from '../../drivers/network/nats-proxy-protocol.ts';
+import { PodListeners } from '../../drivers/network/pod-listeners.ts';
+
+const [, podCIDR, port, socketPath] = process.argv.slice(2) as [string, string, string, string];
+const proxy = new IsolationProxy();
+const listeners = new PodListeners();
+const agents = new Set<Socket>();
+
+const calls: ProxyCalls = {
+  admit: (uid, credential) => proxy.admit(uid, credential),
+  release: (uid) => proxy.release(uid),
+  retain(uids) {
+    for (const uid of proxy.traffic().keys()) if (!uids.includes(uid)) proxy.release(uid);
+  },
+  listen: () => listeners.open(podCIDR, Number(port), (socket) => proxy.serve(socket)),
+  closeConnections: (uid, openAt) => void proxy.closeConnections(uid, openAt),
+  traffic: () => [...proxy.traffic()],
+};
+
+proxy.onSubscribed = (uid) => {
+  // An agent that does not read must not fill this process' memory. It also reads the counts periodically.
+  for (const agent of agents) if (!agent.writableNeedDrain) agent.write(`!${uid}\n`);
+};
+
+/** An error of the parser would quote the line, which can have a credential, so nothing is thrown into the log. */
+async function replyTo(line: string): Promise<ProxyReply> {
+  try {
+    const { name, args } = JSON.parse(line) as ProxyRequest;
+    return { result: await Reflect.apply(calls[name], calls, args) };
+  } catch (error) {
+    return { error: (error as Error).message };
+  }
+}
+
+async function serveAgent(socket: Socket): Promise<void> {
+  socket.on('error', () => socket.destroy());
+  agents.add(socket);
+  for await (const line of linesOf(socket)) socket.write(`${JSON.stringify(await replyTo(line))}\n`);
+  agents.delete(socket);
+}
+
+if (!socketPath) throw new Error('this program is started by an agent of the same release');
+createServer((socket) => void serveAgent(socket)).listen(socketPath);

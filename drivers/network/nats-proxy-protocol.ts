@@ -1,0 +1,30 @@
+// The messages between an agent and its node's NATS proxy, which is daemon/nats-proxy/main.ts. The proxy also sends
+// `!` and a pod's UID when that pod's subscriptions have changed.
+import type { PodCredential } from '../../schemas/protocols/nats-identity.ts';
+import type { PodTraffic } from '../../schemas/protocols/nats-traffic.ts';
+
+/** On the node's bridge address. Running containers have it in their variables, so it must not change. */
+export const PROXY_PORT = 10_422;
+
+export interface ProxyCalls {
+  /** Resolves to the pod's substitute. New connections of all pods go to the servers of this credential. */
+  admit(uid: string, credential: PodCredential): Promise<Omit<PodCredential, 'servers'>>;
+  release(uid: string): void;
+  /** Releases all other pods. */
+  retain(uids: readonly string[]): void;
+  /** Idempotent. A client whose pod is not admitted yet would be refused, and some clients take that as final. */
+  listen(): Promise<void>;
+  /** Begins to close the connections that the pod had at this time, in epoch milliseconds. */
+  closeConnections(uid: string, openAt: number): void;
+  traffic(): [uid: string, traffic: PodTraffic][];
+}
+
+export interface ProxyRequest {
+  readonly name: keyof ProxyCalls;
+  readonly args: readonly unknown[];
+}
+
+export interface ProxyReply<Result = unknown> {
+  readonly result?: Result;
+  readonly error?: string;
+}

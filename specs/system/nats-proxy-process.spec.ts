@@ -1,0 +1,106 @@
+// The built NATS proxy on a loopback address: when it is adopted or replaced, and where there can be none.
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { type AddressInfo, createConnection, createServer } from 'node:net';
+import { createAccount, createUser, encodeUser, fmtCreds } from '@nats-io/jwt';
+import {
+  NatsProxyProcess,
+  natsProxyProcesses,
+  removeNatsProxyProcess,
+} from '../../drivers/computer/nats-proxy-process.ts';
+import { PROXY_PORT } from '../../drivers/network/nats-proxy-protocol.ts';
+import { RealNatsRelay } from '../../drivers/network/nats-relay.ts';
+import { systemClock } from '../../messaging/system/index.ts';
+
+jest.setTimeout(60_000);
+
+const network = `127.55.${process.pid & 255}`;
+const node = {
+  bridge: `spec-${process.pid}`,
+  directory: mkdtempSync('/tmp/troupe-proxy-'),
+  clock: systemClock(),
+};
+const proxies = () => natsProxyProcesses(node.bridge);
+let agent = new AbortController();
+let ended = new AbortController();
+
+/** Stops the previous agent. */
+function newAgent(hasBridge = true): RealNatsRelay {
+  agent.abort();
+  agent = new AbortController();
+  const { signal } = agent;
+  const relay = new RealNatsRelay({
+    hasBridge,
+    proxyFor: (target) => new NatsProxyProcess({ ...target, ...node, signal }),
+    pidsOf: async () => [],
+    signal,
+  });
+  relay.setPodCidr(`${network}.0/24`);
+  return relay;
+}
+
+/** A listener that only greets. Resolves to its URL. */
+async function listen(info: object, host = '127.0.0.1', port = 0): Promise<string> {
+  const server = createServer((socket) =>
+    socket.on('error', () => {}).write(`INFO ${JSON.stringify(info)}\r\n`),
+  );
+  await once(server.listen({ host, port, signal: ended.signal }), 'listening');
+  return `nats://${host}:${(server.address() as AddressInfo).port}`;
+}
+
+async function credentialFor(info: object) {
+  const user = createUser();
+  const creds = Buffer.from(fmtCreds(await encodeUser('pod', user, createAccount()), user)).toString();
+  return { creds, servers: [await listen(info)], inboxPrefix: '_INBOX.pod', lifetimeMs: 60_000 };
+}
+
+async function greeting(): Promise<string> {
+  const socket = createConnection(PROXY_PORT, `${network}.1`);
+  return String(await once(socket, 'data').finally(() => socket.destroy()));
+}
+
+afterEach(async () => {
+  agent.abort();
+  ended.abort();
+  ended = new AbortController();
+  await removeNatsProxyProcess(node);
+  expect(proxies()).toEqual([]);
+});
+afterAll(() => rmSync(node.directory, { recursive: true }));
+
+test('a new agent adopts the process, unless it has another version', async () => {
+  const credential = await credentialFor({ server_name: 'first' });
+  await newAgent().isolate('a', credential);
+  const before = proxies();
+  await newAgent().isolate('a', credential);
+  expect([before.length, proxies()]).toEqual([1, before]);
+  const { version } = process;
+  Object.defineProperty(process, 'version', { value: 'v99.0.0' });
+  const relay = newAgent();
+  await relay
+    .isolate('a', credential)
+    .finally(() => Object.defineProperty(process, 'version', { value: version }));
+  expect(proxies().map((pid) => before.includes(pid))).toEqual([false]);
+  expect([await greeting(), [...(await relay.traffic()).keys()]]).toEqual([
+    expect.stringContaining('first'),
+    ['a'],
+  ]);
+});
+
+test("a saved credential does not set the proxy back to the cluster's former servers", async () => {
+  const relay = newAgent();
+  await relay.isolate('a', await credentialFor({ server_name: 'current' }));
+  await relay.isolate('b', await credentialFor({ server_name: 'former' }), true);
+  expect(await greeting()).toContain('current');
+});
+
+test('a pod is refused without a bridge, while the port is in use, and if the servers want a certificate', async () => {
+  const credential = await credentialFor({});
+  await expect(newAgent(false).isolate('a', credential)).rejects.toThrow('--cri-socket');
+  await listen({}, `${network}.1`, PROXY_PORT);
+  await expect(newAgent().isolate('a', credential)).rejects.toThrow(/EADDRINUSE.*:10422/);
+  ended.abort();
+  ended = new AbortController();
+  const verifying = await credentialFor({ tls_verify: true });
+  await expect(newAgent().isolate('a', verifying)).rejects.toThrow('require a client certificate');
+});
