@@ -62,12 +62,12 @@ async function collectGarbage(): Promise<void> {
  * them pile up, and since Node.js 24 then collects the whole heap (nodejs/node#61967). That took half of the CPU time
  * of a download.
  */
-export function collectStreamBuffers(): void {
+export function collectStreamBuffers(everyBytes = STREAM_COLLECTION_BYTES): void {
   let collect: ((options: { type: 'minor' }) => void) | undefined;
   let carriedBytes = 0;
   streamTraffic.subscribe((bytes) => {
     carriedBytes += bytes as number;
-    if (carriedBytes < STREAM_COLLECTION_BYTES) return;
+    if (carriedBytes < everyBytes) return;
     carriedBytes = 0;
     if (!collect) {
       // Only contexts that are created while the flag is set get the function.

@@ -1,10 +1,15 @@
 // A node's NATS proxy. Its arguments are BRIDGE POD_CIDR PORT SOCKET VERSION, by which an agent recognizes it. It gets
 // the pods' credentials on that socket, and keeps them only in memory.
 import { createServer, type Socket } from 'node:net';
+import { setFlagsFromString } from 'node:v8';
 import { linesOf } from '../../drivers/dns/real-framing.ts';
 import { IsolationProxy } from '../../drivers/network/nats-isolation/proxy.ts';
 import type { ProxyCalls, ProxyReply, ProxyRequest } from '../../drivers/network/nats-proxy-protocol.ts';
 import { PodListeners } from '../../drivers/network/pod-listeners.ts';
+import { collectStreamBuffers } from '../heap.ts';
+
+/** Each read leaves a buffer, which only a collection frees. */
+const COLLECTION_BYTES = 2 * 2 ** 20;
 
 const [, podCIDR, port, socketPath] = process.argv.slice(2) as [string, string, string, string];
 const proxy = new IsolationProxy();
@@ -45,4 +50,7 @@ async function serveAgent(socket: Socket): Promise<void> {
 }
 
 if (!socketPath) throw new Error('this program is started by an agent of the same release');
+// Another thread would free the buffers too late on a busy computer.
+setFlagsFromString('--no-concurrent-array-buffer-sweeping');
+collectStreamBuffers(COLLECTION_BYTES);
 createServer((socket) => void serveAgent(socket)).listen(socketPath);

@@ -20,7 +20,7 @@ const CHECK_MS = 2_000;
 const RESTART_DELAY = exponential(50, 10_000);
 /** A new agent has admitted the running pods by then. Any others ended while no agent ran. */
 const ADOPTION_MS = 60_000;
-/** Each read leaves a buffer, which only a collection frees. A small young generation makes those frequent. */
+/** A message leaves little garbage besides its buffer, so a small young generation is enough. */
 const NODE_OPTIONS = '--max-semi-space-size=1 --v8-pool-size=1';
 /** The agent's other variables can have credentials. */
 const INHERITED = /^(NODE_EXTRA_CA_CERTS|SSL_CERT_(FILE|DIR)|OPENSSL_CONF|LD_LIBRARY_PATH)$/;
