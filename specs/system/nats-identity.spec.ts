@@ -471,11 +471,9 @@ resolver_preload { ${accounts.map(([key, jwt]) => `${key.getPublicKey()}: "${jwt
     );
   });
 
-  test('the C client serves through a renewal and a restart of the agent, one replica at a time', async () => {
-    const { reconnected, remove } = await startResponders(cluster, directory, 'direct', {
-      lifetime: '40s',
-      isolated: 'false',
-    });
+  test('the C client serves through renewals, also those of a new agent, one replica at a time', async () => {
+    const values = { lifetime: '40s', isolated: 'false' };
+    const { reconnected, remove } = await startResponders(cluster, directory, 'direct', values);
     expect(await reconnected(1)).toEqual(ONE_AT_A_TIME);
     await cluster.restarted('node', await cluster.kill('node'));
     expect(await reconnected(2)).toEqual(ONE_AT_A_TIME);

@@ -55,8 +55,8 @@ test('running pods connect as before, and new pods are isolated', async () => {
     );
     await startPod('new', 'plain');
     expect(await Promise.all(['plain', 'confined', 'new'].map(isProxied))).toEqual([false, true, true]);
-    const restarts = await cluster.troupe('get', 'pods', '-o', 'jsonpath={..restartCount}');
-    expect(restarts.stdout.trim()).toBe('0 0 0');
+    const { items } = JSON.parse((await cluster.troupe('get', 'pods', '-o', 'json')).stdout);
+    expect(items.map(({ status }: any) => status.containerStatuses[0].restartCount)).toEqual([0, 0, 0]);
   } finally {
     expect(await cluster.remove()).toEqual([]);
   }

@@ -151,8 +151,8 @@ test('after --listen, an isolated pod keeps its address, and the containers of a
     'the new container connects',
     async () => (await shell('exempt', GREETING)) === 'INFO' || undefined,
   );
-  const restarts = await cluster.troupe('get', 'pod', 'web', '-o', 'jsonpath={..restartCount}');
-  expect([restarts.stdout.trim(), proxies()]).toEqual(['0', before]);
+  const { status } = JSON.parse((await cluster.troupe('get', 'pod', 'web', '-o', 'json')).stdout);
+  expect([status.containerStatuses[0].restartCount, proxies()]).toEqual([0, before]);
 });
 
 test('a stop that terminates the containers ends the proxy', async () => {

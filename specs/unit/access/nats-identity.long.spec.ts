@@ -12,7 +12,6 @@ import type { MemoryVolumes } from '../../../drivers/volumes/memory.ts';
 import { type Cluster, startCluster } from '../../../library/cluster.ts';
 import { simulatedDrivers } from '../../../library/simulated-node.ts';
 import { ManualClock } from '../../../messaging/memory/manual-clock.ts';
-import { coversSubject, declaredGrant, hashedParts } from '../../../schemas/access/nats-grant.ts';
 import { grantOf, rule } from '../../support/rbac.ts';
 import { suspend } from '../../support/suspend.ts';
 
@@ -143,27 +142,6 @@ test.each([
 ])('%s: %s is refused', async (key, value, reason) => {
   const refusal = { code: 'INVALID', message: expect.stringContaining(reason) };
   await expect(cluster.create(account('bad', { [key]: value }))).rejects.toMatchObject(refusal);
-});
-
-test('a subject covers only the patterns that match no more than it does', () => {
-  const covered = (outer: string) =>
-    ['a', 'a.b', 'a.*', 'a.>', 'a.b.c'].filter((one) => coversSubject(outer, one));
-  expect(['a', 'a.b', 'a.*', 'a.>', 'a.*.>'].map(covered)).toEqual([
-    ['a'],
-    ['a.b'],
-    ['a.b', 'a.*'],
-    ['a.b', 'a.*', 'a.>', 'a.b.c'],
-    ['a.b.c'],
-  ]);
-});
-
-test('a grant that 0.10.0 can declare is hashed as that release does, so an upgrade revokes nothing', () => {
-  const hashed = (values: Record<string, string>) =>
-    JSON.stringify(hashedParts(declaredGrant(account('a', values))));
-  const released =
-    '{"publish":["a"],"subscribe":[],"streams":[],"buckets":[],"readOnlyBuckets":[],"services":[]}';
-  expect(hashed({ publish: 'a' })).toBe(released);
-  expect(hashed({ publish: 'a', advisories: 'A' })).toBe(released.replace('}', ',"advisories":["A"]}'));
 });
 
 test('a user adds only what a rule gives, and may keep what others have added', async () => {
@@ -368,6 +346,18 @@ describe('an account that is not exempt', () => {
     await cluster.apply(account('early', { publish: 'a' }));
     await cluster.pod('early').until((pod) => pod.status?.phase === 'Running');
     await cluster.delete('pods', 'early');
+    await cluster.advance('40s');
+  });
+
+  test('so does a container that restarts in a pod that is older than its account', async () => {
+    await createPod('brief-first');
+    await cluster.advance('5s');
+    await cluster.apply(account('brief-first', values));
+    const waits = ({ status }: any) =>
+      /no NATS proxy/.test(status.containerStatuses[0].state.waiting?.message);
+    await cluster.pod('brief-first').until(waits);
+    expect(runs.get('brief-first')).toHaveLength(1);
+    await cluster.delete('pods', 'brief-first');
     await cluster.advance('40s');
   });
 

@@ -56,6 +56,8 @@ export class PodNatsIdentity {
   /** The renewal that has not begun yet. A host repeats its notification until it has issued the credential. */
   private waiting: Promise<Variables> | undefined;
   private restored = Promise.resolve();
+  /** Whether a host has issued a credential, which shows that the account has an identity. */
+  private isDeclared = false;
   /** Undefined until the files exist. */
   private isIsolated: boolean | undefined;
   private address: Address | undefined;
@@ -81,7 +83,8 @@ export class PodNatsIdentity {
     const { declaration } = this;
     if (declaration === undefined) return undefined;
     const variables = this.restored.then(() => (this.current?.size ? this.current : this.renew('change')));
-    return declaration === 'true' ? variables : variables.catch(() => new Map());
+    if (declaration === 'true') return variables;
+    return variables.catch((error) => (this.isDeclared ? Promise.reject(error) : new Map()));
   }
 
   /** The mount for a container with these other mounts. A container's own mount at the path takes precedence. */
@@ -202,6 +205,7 @@ export class PodNatsIdentity {
     const { namespace = 'default', name, uid = '' } = this.options.pod().metadata;
     this.unsubscribes ??= this.subscribe();
     const { credential, isSaved } = await this.fetch({ namespace, name, uid });
+    this.isDeclared = credential !== undefined;
     if (!credential) {
       // The account may declare an identity again while containers have the files mounted.
       if (this.current) this.renewAfter(RETRY_MAX_MS, 'change');
