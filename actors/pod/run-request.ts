@@ -2,7 +2,7 @@
 
 import { keyOf } from '../../messaging/identity.ts';
 import { declaredActorGrant } from '../../schemas/access/actor-grant.ts';
-import { declaredGrant, ISOLATED_ANNOTATION } from '../../schemas/access/nats-grant.ts';
+import { declaredGrant, ISOLATED_ANNOTATION, isExempt } from '../../schemas/access/nats-grant.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { hasSubscribedGate } from '../../schemas/pod/subscribed-gate.ts';
@@ -42,7 +42,7 @@ function withNatsIdentity(pod: Pod, { view }: EffectScope<Pod>): Pod {
     [HAS_NATS_IDENTITY]: account ? 'true' : 'unknown',
   };
   // A simulated node gets no credential that would tell it.
-  if (hasSubscribedGate(pod) && account?.metadata.annotations?.[ISOLATED_ANNOTATION] === 'false')
+  if (hasSubscribedGate(pod) && isExempt(account?.metadata.annotations))
     annotations[ISOLATED_ANNOTATION] = 'false';
   return { ...pod, metadata: { ...pod.metadata, annotations } };
 }

@@ -37,7 +37,7 @@ import { realRequests } from '../nats-proxy/real.ts';
 import { RealApiRelay } from '../network/api-relay.ts';
 import { ForwardChain } from '../network/forward-chain.ts';
 import { inDocker } from '../network/in-docker.ts';
-import { type ProxyTarget, RealNatsRelay } from '../network/nats-relay.ts';
+import { RealNatsRelay } from '../network/nats-relay.ts';
 import { NodeRules } from '../network/node-rules.ts';
 import { selectPacketRules } from '../network/packet-rules.ts';
 import { acquirePodCidrLock } from '../network/pod-cidr-lock.ts';
@@ -159,9 +159,7 @@ async function startComponents(shutdown: AbortController, options: SettledOption
   const networking = network && (await openNetworkDrivers(network, computerInfo, options, signal));
   // The lock is held until the bridge has its pod CIDR, which other nodes on this computer can then see.
   const lock = network && (await acquirePodCidrLock({ clock, trace: world.trace }));
-  const proxyFor = (target: ProxyTarget) =>
-    new NatsProxyProcess({ ...target, bridge, directory, clock, signal });
-  const natsRelay = new RealNatsRelay({ hasBridge: network !== undefined, proxyFor, pidsOf, signal });
+  const natsRelay = natsRelayOf(options, pidsOf, signal);
   const agent = startManagedAgent({
     natsRelay,
     world,
@@ -205,6 +203,19 @@ async function startComponents(shutdown: AbortController, options: SettledOption
       shutdown.abort();
     },
   };
+}
+
+function natsRelayOf(
+  { criSocket, bridge, directory, world: { clock } }: RealNodeOptions,
+  pidsOf: typeof cgroupPids,
+  signal: AbortSignal,
+): RealNatsRelay {
+  return new RealNatsRelay({
+    hasBridge: criSocket === undefined,
+    proxyFor: (target) => new NatsProxyProcess({ ...target, bridge, directory, clock, signal }),
+    pidsOf,
+    signal,
+  });
 }
 
 /** The agent's options that describe the computer. */

@@ -1,7 +1,7 @@
 // Opens the readiness gate of each pod that has subscribed in NATS. The gate stays open until a container restarts, so
 // neither a renewal of the credential nor an outage of NATS makes a pod unready.
 import type { Timer } from '../../../../messaging/ports.ts';
-import { ISOLATED_ANNOTATION } from '../../../../schemas/access/nats-grant.ts';
+import { ISOLATED_ANNOTATION, isExempt } from '../../../../schemas/access/nats-grant.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import { hasSubscribedGate, isSubscribed, NOT_SUBSCRIBED } from '../../../../schemas/pod/subscribed-gate.ts';
@@ -42,7 +42,7 @@ export function subscribedGateOf(worker: GatedPod): ConditionValue | undefined {
   const closed = (reason: string, message: string) => ({ status: 'False', reason, message }) as const;
   if (annotations[HAS_NATS_IDENTITY] === undefined)
     return closed('NoNatsIdentity', `${account} declared no NATS identity when the pod started`);
-  if (annotations[ISOLATED_ANNOTATION] === 'false')
+  if (isExempt(annotations))
     return closed(
       'NotIsolated',
       `${account} is exempt from isolation, so the node sees no subscription: use a readiness probe`,
