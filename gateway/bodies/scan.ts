@@ -65,7 +65,7 @@ export function scanJson(json: string): Scan {
       level = levels.at(-1);
     } else if (char === COMMA && level) level.at = level.keys ? undefined : Number(level.at) + 1;
   }
-  const head = isPlain && !level ? (Object.assign(type, { metadata }) as Partial<KubeObject>) : undefined;
+  const head: object | undefined = isPlain && !level ? { ...type, metadata } : undefined;
   return { duplicates: [...new Set(found)], depth, head };
 }
 
