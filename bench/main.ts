@@ -13,6 +13,7 @@ import { idleActors } from './idle-actors.ts';
 import { imageImport } from './image-import.ts';
 import { labStart } from './lab-start.ts';
 import { microFromZero } from './micro-from-zero.ts';
+import { natsProxy } from './nats-proxy.ts';
 import { addressLoss } from './outages/address.ts';
 import { memberGrowth, memberLoss } from './outages/members.ts';
 import { replicaRestart, upgrade } from './outages/restarts.ts';
@@ -44,6 +45,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   goodput,
   'snapshot-pause': snapshotPause,
   'micro-from-zero': microFromZero,
+  'nats-proxy': natsProxy,
   'docker-first-pod': dockerFirstPod,
   'versus-dockerode': versusDockerode,
   'copy-files': copyFiles,

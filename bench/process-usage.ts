@@ -20,8 +20,8 @@ export function mainThreadSeconds(pid: number): { running: number; runnable: num
   return { running: Number(running) / 1e9, runnable: Number(runnable) / 1e9 };
 }
 
-/** `VmRSS` is the current size, and `VmHWM` its peak. */
-export function residentMebibytes(pid: number, field: 'VmRSS' | 'VmHWM' = 'VmRSS'): number {
+/** `VmRSS` is the current size, `VmHWM` its peak, and `RssFile` the part that programs and libraries share. */
+export function residentMebibytes(pid: number, field: 'VmRSS' | 'VmHWM' | 'RssFile' = 'VmRSS'): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
   return Number(new RegExp(`${field}:\\s+(\\d+)`).exec(status)?.[1] ?? 0) / 1_024;
 }

@@ -21,7 +21,7 @@ const RESTART_DELAY = exponential(50, 10_000);
 /** A new agent has admitted the running pods by then. Any others ended while no agent ran. */
 const ADOPTION_MS = 60_000;
 /** A message leaves little garbage besides its buffer, so a small young generation is enough. */
-const NODE_OPTIONS = '--max-semi-space-size=1 --v8-pool-size=1';
+export const PROXY_NODE_OPTIONS = '--max-semi-space-size=1 --v8-pool-size=1';
 /** The agent's other variables can have credentials. */
 const INHERITED = /^(NODE_EXTRA_CA_CERTS|SSL_CERT_(FILE|DIR)|OPENSSL_CONF|LD_LIBRARY_PATH)$/;
 
@@ -31,7 +31,7 @@ const PROXY: DetachedProgram = {
   folder: 'agent/nats',
   environment: () => ({
     ...Object.fromEntries(Object.entries(process.env).filter(([name]) => INHERITED.test(name))),
-    NODE_OPTIONS,
+    NODE_OPTIONS: PROXY_NODE_OPTIONS,
   }),
   limits: { startMs: 30_000, silenceMs: 10_000 },
 };

@@ -298,7 +298,11 @@ const RESTRICTED_IMPORTS: readonly checks.Restriction[] = [
     allowsTypes: true,
     why: 'only machines and the code that steps them use xstate',
   },
-  { pattern: /^@nats-io\//, allowed: ['messaging/nats/'], why: 'use the Bus and Store ports' },
+  {
+    pattern: /^@nats-io\//,
+    allowed: ['messaging/nats/', 'bench/nats-proxy.ts'],
+    why: 'use the Bus and Store ports',
+  },
   { pattern: /^@grpc\//, allowed: GRPC, why: 'only the CRI and CSI drivers use gRPC' },
   {
     pattern: /^node:(fs|net|child_process|http|https|dgram|os|crypto|tls)/,
