@@ -14,6 +14,7 @@ import { imageImport } from './image-import.ts';
 import { labStart } from './lab-start.ts';
 import { microFromZero } from './micro-from-zero.ts';
 import { natsProxy } from './nats-proxy.ts';
+import { networkPolicies } from './network-policies.ts';
 import { addressLoss } from './outages/address.ts';
 import { memberGrowth, memberLoss } from './outages/members.ts';
 import { replicaRestart, upgrade } from './outages/restarts.ts';
@@ -39,6 +40,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   'versus-restate': () => versusRestate(1),
   'versus-restate-replicated': () => versusRestate(3),
   'host-scaling': hostScaling,
+  'network-policies': networkPolicies,
   'replica-scaling': replicaScaling,
   'stream-writes': streamWrites,
   fairness,

@@ -1,5 +1,5 @@
 // One process of a benchmark cluster: `host NAME`, `retaining-host NAME`, `api-host NAME`, `counter-service NAME`,
-// `noise OPTIONS`, `nodes COUNT` or `real-node OPTIONS`. SIGTERM terminates it.
+// `noise OPTIONS`, `nodes COUNT [no-tokens]` or `real-node OPTIONS`. SIGTERM terminates it.
 import { readFileSync } from 'node:fs';
 import { parse } from 'yaml';
 import { startHost } from '../actors/host.ts';
@@ -8,10 +8,10 @@ import { startKindHosts } from '../actors/user-kinds/kind-hosts.ts';
 import { limitHeapGrowth } from '../daemon/heap.ts';
 import { workerThread } from '../daemon/worker/worker-thread.ts';
 import { startRealNode } from '../drivers/computer/real.ts';
-import { startSimulatedNode } from '../library/simulated-node.ts';
 import { withLocalCalls } from '../messaging/local-bus.ts';
 import { Counter } from './restate/counter-machine.ts';
 import { SHORT_HISTORY } from './retention.ts';
+import { startBenchNode } from './simulated-node.ts';
 import { CLUSTER, connectTo, type Target } from './testbed.ts';
 
 const [part = '', argument = ''] = process.argv.slice(2);
@@ -68,11 +68,9 @@ if (part === 'host') {
 } else if (part === 'nodes') {
   const world = await connectTo(target, 'nodes');
   const nodes = [];
-  for (let index = 0; index < Number(argument); index += 1) {
-    const node = `n${index}`;
-    nodes.push(await startSimulatedNode({ world, cluster: CLUSTER, node, shards: KERNEL_LIMITS.shards }));
-  }
-  await Promise.all(nodes.map(({ agent }) => agent.ready));
+  for (let index = 0; index < Number(argument); index += 1)
+    nodes.push(await startBenchNode(world, index, !process.argv.includes('no-tokens')));
+  await Promise.all(nodes.map(({ ready }) => ready));
 } else if (part === 'real-node') {
   const { registry, ...nodeOptions } = JSON.parse(argument);
   const registryMirrors = { 'docker.io': registry, 'registry.k8s.io': registry };

@@ -47,7 +47,8 @@ export async function startTroupe(): Promise<Side> {
   troupe('cordon', 'local');
   const context = (await loadContext(stateDirectory.context))!;
   const group = createProcessGroup({ servers: context.server, creds: context.creds }, home);
-  const nodes = await group.spawn('nodes', String(NODES));
+  // The fake kubelet requests no tokens either.
+  const nodes = await group.spawn('nodes', String(NODES), 'no-tokens');
   const endpoint = await untilAccepted(async () => endpointIn(stateDirectory.kubeconfig));
   const api = new Api(endpoint);
   const [nats] = serverProcesses(stateDirectory.nats);
