@@ -111,7 +111,7 @@ function referrersIn(objects: readonly KubeObject[]) {
   return {
     autoscalers: objectsOf(objects, 'horizontalpodautoscalers'),
     services: objectsOf(objects, 'services').map((one) =>
-      selecting(one, () => serviceSelector(one) && { matchLabels: one.spec!.selector }),
+      selecting(one, () => (serviceSelector(one) ? { matchLabels: one.spec!.selector } : undefined)),
     ),
     budgets: objectsOf(objects, 'poddisruptionbudgets').map((one) =>
       selecting(one, () => one.spec?.selector),

@@ -69,3 +69,9 @@ test('the workloads of an application that `sim check` reads', () => {
     );
   expect(reads(100)).toBeLessThan(1.2 * reads(10));
 });
+
+test('a Service without a selector belongs to no workload of such an application', () => {
+  const all = service('web', 1, true);
+  const external = { ...all[2], metadata: { namespace: 'default', name: 'database' }, spec: {} };
+  expect(applicationOf([...all, external]).workloads[0]!.services).toEqual([all[2]]);
+});
