@@ -39,7 +39,6 @@ import {
   POD_CREDENTIALS,
   podAccess,
   podPermissions,
-  reconnectingIn,
 } from '../../access/service-account/pod-identity.ts';
 import type { ServiceGrant } from '../../access/service-grant.ts';
 import { serviceGrantOf } from '../../access/service-grant.ts';
@@ -47,6 +46,7 @@ import { summarize } from '../../resources/index.ts';
 import { plainRecord, updatePlainRecord, type View } from '../../runtime/index.ts';
 import { CredentialQueue } from './credential-queue.ts';
 import { REVOKE_AFTER_MS, reconnectTurn } from './reconnect-turns.ts';
+import { Replicas } from './replicas.ts';
 
 /** Changes within this time share one update. */
 const BATCH_MS = 1_000;
@@ -56,15 +56,6 @@ const REPEAT_MS = 15_000;
 const MAX_REVOCATIONS = 5_000;
 /** The servers' clocks may be behind this host's. */
 const KEEP_EXPIRED_MS = 60_000;
-/** The pods of an account are listed again after 1 ms for this many, so that n renewals do not list n pods each. */
-const PODS_PER_REUSE_MS = 10;
-
-interface Replicas {
-  readonly issued: readonly IssuedToPod[];
-  readonly uids: readonly string[];
-  /** On the monotonic clock. */
-  readonly staleAt: number;
-}
 
 interface PodUser {
   readonly keyName: string;
@@ -101,7 +92,7 @@ export interface PodCredentialOptions {
 export class PodCredentials {
   private readonly options: PodCredentialOptions;
   private readonly stops: (() => void)[];
-  private readonly replicas = new WeakMap<KubeObject, Replicas>();
+  private readonly replicas: Replicas;
   private timer: (Timer & { readonly isSoon: boolean }) | undefined;
   private updating = Promise.resolve();
   /** The revocations that this host has sent to the servers. */
@@ -113,6 +104,7 @@ export class PodCredentials {
   constructor(options: PodCredentialOptions) {
     const { bus, view, cluster } = options;
     this.options = options;
+    this.replicas = new Replicas(view, options.clock);
     this.revokeAt = new Map(this.invalid().map(({ publicKey }) => [publicKey, -Infinity]));
     const queue = new CredentialQueue((message) => this.issue(message));
     const serve = (message: Message) => queue.add(message);
@@ -216,38 +208,20 @@ export class PodCredentials {
     replaces: NonNullable<NodeSupport['replaces']>,
   ): number {
     const { clock, cluster } = this.options;
-    const { issued, uids } = this.replicasOf(uid, account);
+    const { issued, ...place } = this.replicas.placeOf(uid, account);
     const validMs = Math.max(Number(replaces.validMs) || 0, 0);
-    const previous = issued.find((one) => one.pod.uid === uid && replaces.version?.startsWith(one.grant));
+    const previous = issued.find((one) => replaces.version?.startsWith(one.grant));
     const isReduced =
       previous && !coversAccess(podAccess(account, cluster, uid), previous.reconnects!.access);
     const isSame = replaces.version === version && validMs > 0;
     const request = {
       reason: isReduced ? 'reduction' : isSame ? 'expiry' : 'change',
-      rank: uids.indexOf(uid),
-      count: uids.length,
-      taken: issued.filter(({ pod }) => pod.uid !== uid).map(({ reconnects }) => reconnects!.at ?? -Infinity),
+      ...place,
       lifetimeMs: declaredLifetimeMs(account.metadata.annotations),
       validMs,
       usesActors: serviceGrantOf(account) !== undefined,
     } as const;
     return reconnectTurn(request, clock.now());
-  }
-
-  /** The credentials of the account's pods, and their sorted UIDs, which include `uid`. */
-  private replicasOf(uid: string, account: KubeObject): Replicas {
-    const { view, clock } = this.options;
-    const known = this.replicas.get(account);
-    if (known && clock.monotonic() < known.staleAt && known.uids.includes(uid)) return known;
-    const issued = reconnectingIn(view, account);
-    const uids = [...new Set([uid, ...issued.map(({ pod }) => pod.uid)])].sort();
-    const replicas = {
-      issued,
-      uids,
-      staleAt: clock.monotonic() + Math.floor(uids.length / PODS_PER_REUSE_MS),
-    };
-    this.replicas.set(account, replicas);
-    return replicas;
   }
 
   private async signForActors(
