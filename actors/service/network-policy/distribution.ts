@@ -5,7 +5,7 @@ import { fromToken } from '../../../messaging/identity.ts';
 import type { Message, Timer } from '../../../messaging/ports.ts';
 import type { SourceHost } from '../../resources/index.ts';
 import { PolicyModel } from './model.ts';
-import { resolvePolicies } from './resolve.ts';
+import { encodePolicies, resolvePolicies } from './resolve.ts';
 
 /** Changes within this time share one notification. It grows with the cluster, because every node may respond. */
 const BATCH_MS = 20;
@@ -21,7 +21,7 @@ export function distributePolicies(host: SourceHost): () => void {
     await view.reach(await bucket.lastRevision());
     // NATS permissions let a node publish under its own name only.
     const node = fromToken(message.subject.split('.').at(-2)!);
-    message.respond(encode(resolvePolicies(model, node)));
+    message.respond(encodePolicies(resolvePolicies(model, node)));
   };
   const notify = () => {
     timer = undefined;

@@ -48,10 +48,18 @@ export interface AddressSet {
   readonly podsByNode: ReadonlyMap<string, readonly Peer[]>;
 }
 
+const texts = new WeakMap<readonly Span[], string>();
+
+/** Many nodes get the same addresses, so they are encoded once. */
+export function jsonOf(addresses: readonly Span[]): string {
+  if (!texts.has(addresses)) texts.set(addresses, JSON.stringify(addresses));
+  return texts.get(addresses)!;
+}
+
 export function addressSet(fixed: readonly Span[], pods: readonly Peer[] = []): AddressSet {
   const addresses = merged([...fixed, ...pods.flatMap(({ address }) => address)]);
   const podsByNode = groupBy(pods, ({ node }) => node);
-  return { addresses, digest: sha256(JSON.stringify(addresses)), fixed: merged(fixed), podsByNode };
+  return { addresses, digest: sha256(jsonOf(addresses)), fixed: merged(fixed), podsByNode };
 }
 
 export class PolicyModel {

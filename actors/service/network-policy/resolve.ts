@@ -1,6 +1,7 @@
 // Resolves NetworkPolicies into the addresses and port numbers that the pods of one node may use. The work is
 // proportional to the result: the pods of the node, their rules, and the sets of the model.
 
+import { encodeText } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { includes, spansOf, without } from '../../../schemas/address-spans.ts';
 import type { PolicyPort } from '../../../schemas/network-policy.ts';
@@ -12,7 +13,7 @@ import type {
   NodePolicies,
   Span,
 } from '../../../schemas/protocols/network-policy.ts';
-import { type AddressSet, addressSet, type PolicyModel } from './model.ts';
+import { type AddressSet, addressSet, jsonOf, type PolicyModel } from './model.ts';
 import { type Endpoint, numbersOf, podsOn, selects } from './pods.ts';
 import { type Peers, policiesIsolating, type Rule } from './policies.ts';
 
@@ -47,6 +48,12 @@ export function resolvePolicies(model: PolicyModel, node: string): NodePolicies 
     addressSets,
     localPeers,
   };
+}
+
+export function encodePolicies({ addressSets, ...rest }: NodePolicies): Uint8Array {
+  return encodeText(
+    `${JSON.stringify(rest).slice(0, -1)},"addressSets":[${addressSets.map(jsonOf).join()}]}`,
+  );
 }
 
 class Resolver {

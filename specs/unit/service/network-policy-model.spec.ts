@@ -2,8 +2,8 @@
 import { View } from '../../../actors/runtime/store/view/view.ts';
 import { ViewEntry } from '../../../actors/runtime/store/view/view-entry.ts';
 import { PolicyModel } from '../../../actors/service/network-policy/model.ts';
-import { resolvePolicies } from '../../../actors/service/network-policy/resolve.ts';
-import { encode } from '../../../messaging/envelope.ts';
+import { encodePolicies, resolvePolicies } from '../../../actors/service/network-policy/resolve.ts';
+import { decode, encode } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { sameJson } from '../../../schemas/json.ts';
@@ -21,7 +21,9 @@ async function fixture() {
   const write = async (plural: string, namespace: string, name: string, fields?: any) => {
     const key = keyOf({ plural, namespace, name });
     const object = { ...fields, metadata: { namespace, name, uid: name, ...fields?.metadata } };
-    await (fields ? bucket.put(key, encode({ object, actor: {} })) : bucket.delete(key));
+    const stored = await bucket.get(key);
+    if (fields) await bucket.put(key, encode({ object, actor: {} }));
+    else if (stored) await bucket.delete(key, stored.revision);
   };
   const settle = async () => clock.until(view.reach(await bucket.lastRevision()));
   return { view, write, settle };
@@ -123,7 +125,9 @@ test.each(range(12))(
         if (!sameJson(expected, known.get(node))) expect(notified).toContain(node);
         known.set(node, expected);
         // Some sets stay uncomputed, as when other hosts respond.
-        if (random.below(3)) expect(expandedRules(resolvePolicies(model, node))).toEqual(expected);
+        if (random.below(3) === 0) continue;
+        const sent = decode(encodePolicies(resolvePolicies(model, node))) as any;
+        expect(expandedRules(sent)).toEqual(expected);
       }
     }
   },
