@@ -52,7 +52,7 @@ export function tableOf(
 export function encodeRows(kind: Kind, page: Uint8Array, nowMs: number): Uint8Array {
   const columns = allColumnsOf(kind);
   const lines = Buffer.from(page.buffer, page.byteOffset, page.length);
-  const parts = [Buffer.from('[')];
+  const parts: Uint8Array[] = [Buffer.from('[')];
   for (let at = 0; at < lines.length; ) {
     const middle = lines.indexOf(NEWLINE, at);
     const end = lines.indexOf(NEWLINE, middle + 1);
