@@ -159,6 +159,8 @@ test('a service that mostly fails is named by why and the dashboard, until it is
 
   const args = [MAIN, 'dashboard', '--context-file', statePaths(cluster.directory).context];
   const server = spawn(process.execPath, args);
+  // The figures cover a minute, which the browser may need to start.
+  const load = setInterval(() => send('prices.get', 1).catch(() => {}), 200);
   const browser = await launchBrowser();
   try {
     const url = String((await once(server.stdout, 'data'))[0]).trim();
@@ -166,12 +168,12 @@ test('a service that mostly fails is named by why and the dashboard, until it is
     await page.locator('.problems', { hasText: 'RequestsFailing' }).waitFor();
     await page.goto(url.replace(/#.*/, `#/actor?object=pods.default.${await podOf('prices')}`));
     await page.locator('.title', { hasText: 'got an error' }).waitFor();
-    await page.locator('.traffic tr', { hasText: /prices.get queue group q\d+40<\S+s<\S+s/ }).waitFor();
+    await page.locator('.traffic tr', { hasText: /prices.get queue group q\d+<\S+s<\S+s/ }).waitFor();
     if (process.env.SCREENSHOT) await page.screenshot({ path: process.env.SCREENSHOT });
     setMood('prices', '');
-    await send('prices.get', 1);
     await page.locator('.title[data-health=good]').waitFor();
   } finally {
+    clearInterval(load);
     server.kill('SIGINT');
     await browser.close();
   }
