@@ -8,8 +8,10 @@ import { MAX_RESERVATIONS } from './ledger.ts';
 
 /** The maximum wait of a write for a busy quota. */
 export const BUSY_MS = 10_000;
-/** A quota sees a stored write by itself, unless the object is deleted first. So its release can wait for others. */
-const RELEASE_AFTER_MS = 100;
+/** The stored writes of this period share one release. */
+const GATHER_MS = 100;
+/** By then the quota has counted the writes, so their release needs a commit only if an object was deleted first. */
+const RELEASE_AFTER_MS = 200;
 const SENDER = { from: 'host' };
 
 interface Waiting {
@@ -48,11 +50,13 @@ class QuotaRequests {
   }
 
   release(quota: string, token: string, isStored: boolean): void {
-    const gathered = this.#released.get(quota);
-    if (gathered) gathered.push(token);
-    else this.#released.set(quota, [token]);
-    if (!isStored) this.#sendReleases(quota);
-    else if (!gathered) this.#host.world.clock.after(RELEASE_AFTER_MS, () => this.#sendReleases(quota));
+    if (!isStored) return void this.#sendReleases(quota, [token]);
+    if (this.#released.get(quota)?.push(token)) return;
+    const { clock } = this.#host.world;
+    const tokens = [token];
+    this.#released.set(quota, tokens);
+    clock.after(GATHER_MS, () => this.#released.delete(quota));
+    clock.after(RELEASE_AFTER_MS, () => this.#sendReleases(quota, tokens));
   }
 
   async #sendAll(quota: string, waiting: Waiting[]): Promise<void> {
@@ -85,11 +89,8 @@ class QuotaRequests {
     return [verdict, ...more];
   }
 
-  #sendReleases(quota: string): void {
-    const tokens = this.#released.get(quota);
-    this.#released.delete(quota);
+  #sendReleases(quota: string, tokens: string[]): void {
     // A reservation that is not released expires.
-    if (tokens)
-      this.#host.router.ask(idOfKey(quota), { type: 'quota.release', tokens }, SENDER).catch(() => {});
+    this.#host.router.ask(idOfKey(quota), { type: 'quota.release', tokens }, SENDER).catch(() => {});
   }
 }
