@@ -209,7 +209,7 @@ export interface WatchOptions {
   readonly onInterrupted?: () => void;
   /** @internal Entries have `replaced` and no values, and a `fromRevision` that is no longer retained is no error. */
   readonly headersOnly?: boolean;
-  /** @internal Changes may arrive this much later, so that those of the period are read together. Default: 0. */
+  /** @internal A change may arrive up to two such periods late, so that several are read together. Default: 0. */
   readonly gatherMs?: number;
   readonly signal?: AbortSignal;
 }

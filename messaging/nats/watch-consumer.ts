@@ -56,7 +56,7 @@ const LEADER_CHECK_MS = 5_000;
 const MAX_LAG_MS = 3_000;
 
 /** With `gatherMs`, a reader that is this many entries behind does not wait for more. */
-const GATHERED_ENTRIES = 4;
+const GATHERED_ENTRIES = 16;
 
 const ORIGIN_NAME = Buffer.from(ORIGIN_HEADER);
 const EMPTY = new Uint8Array(0);
