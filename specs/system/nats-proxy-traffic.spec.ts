@@ -98,7 +98,7 @@ describe('a reply subject', () => {
 
 test("counts a micro service's requests for its subscription, and discovery not for the pod", async () => {
   const pod = await nats.isolated({ subscribe: ['prices.*', '$SRV.>'] });
-  const service = await new Svcm(pod).add({ name: 'prices', version: '1.0.0' });
+  const service = await new Svcm(pod as never).add({ name: 'prices', version: '1.0.0' });
   service.addEndpoint('get', {
     subject: 'prices.*',
     handler: (_, one) => void (one.subject === 'prices.bad' ? one.respondError(500, 'no') : one.respond('5')),
