@@ -140,8 +140,7 @@ async function asPod(pod: string, files = 'actors.json actors.creds') {
   const [, json, creds] = /^(.*?\n})\n(.*)$/s.exec(stdout)!;
   const { url: servers, inbox_prefix: inboxPrefix, subject } = JSON.parse(json!);
   const authenticator = credsAuthenticator(Buffer.from(creds!));
-  const dial = () =>
-    connect({ servers, inboxPrefix, authenticator, tls: { ca: admin.ca }, reconnect: false });
+  const dial = () => connect({ servers, inboxPrefix, authenticator, reconnect: false });
   const connection = await dial();
   connections.push(connection);
   const request = async (to: string, body: string | Uint8Array = '') =>
@@ -180,7 +179,7 @@ beforeAll(async () => {
     flags: ['--listen', (await readComputerInfo()).address, '--fact-retention', '1h'],
   });
   admin = JSON.parse(readFileSync(join(cluster.directory, 'context.json'), 'utf8'));
-  const readme = blocks('README.md', 'ts')[1]!;
+  const readme = blocks('README.md', 'ts')[1]!.replace("directory: 'data'", 'nats: process.env.NATS_URL');
   await bundle('readme', readme);
   const replica = `${readme}await new Promise(() => require('node:net').createServer().listen(3000));`;
   await bundle('bookings', replica);

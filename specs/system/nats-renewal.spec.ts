@@ -63,10 +63,9 @@ test.concurrent.each([
   expect(await reconnected(1)).toEqual(ONE_AT_A_TIME);
   const wider = await copyCredential();
   await change({});
-  expect([String(await wider.closed()), first.isClosed()]).toEqual([
-    expect.stringMatching(/revoked/i),
-    false,
-  ]);
+  // The proxy knows the copies as the pod's connections, and closes them in its turns, before any revocation.
+  const ends = name === 'proxied' ? ['undefined', true] : [expect.stringMatching(/revoked/i), false];
+  expect([String(await wider.closed()), first.isClosed()]).toEqual(ends);
   expect(await reconnected(3)).toEqual(ONE_AT_A_TIME);
   await until(`${name} replies`, () => caller.request(name).catch(() => undefined));
 });

@@ -80,8 +80,10 @@ afterAll(async () => {
   await cluster.close();
 });
 
+type Values = Record<string, string | undefined>;
+
 /** The node has no proxy at first, so an account is exempt unless `isolated` is undefined. */
-function account(name: string, values: Record<string, string | undefined>) {
+function account(name: string, values: Values) {
   const declared = Object.entries({ isolated: 'false', ...values }).filter(([, value]) => value);
   const entries = declared.map(([key, value]) => [`nats.troupe.dev/${key}`, value]);
   return {
@@ -101,7 +103,7 @@ function createPod(name: string, more = {}, env: object[] = []) {
   return cluster.create({ apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec });
 }
 
-async function start(name: string, values: Record<string, string>, more = {}, env: object[] = []) {
+async function start(name: string, values: Values, more = {}, env: object[] = []) {
   await cluster.apply(account(name, values));
   await createPod(name, more, env);
   return cluster.pod(name).until(({ status }) => status?.phase === 'Running');

@@ -1,7 +1,7 @@
 // Opens the readiness gate of each pod that has subscribed in NATS. The gate stays open until a container restarts, so
 // neither a renewal of the credential nor an outage of NATS makes a pod unready.
 import type { Timer } from '../../../../messaging/ports.ts';
-import { ISOLATED_ANNOTATION, isExempt } from '../../../../schemas/access/nats-grant.ts';
+import { isExempt } from '../../../../schemas/access/nats-grant.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import { hasSubscribedGate, isSubscribed, NOT_SUBSCRIBED } from '../../../../schemas/pod/subscribed-gate.ts';

@@ -295,6 +295,7 @@ test('prepares volumes once for concurrent callers', async () => {
     sandbox: () => undefined,
     signal: () => new AbortController().signal,
     recordEvent: () => {},
+    restartContainers: () => {},
     onChange: () => {},
     onExceeded: () => {},
   });
