@@ -86,11 +86,8 @@ type Values = Record<string, string | undefined>;
 function account(name: string, values: Values) {
   const declared = Object.entries({ isolated: 'false', ...values }).filter(([, value]) => value);
   const entries = declared.map(([key, value]) => [`nats.troupe.dev/${key}`, value]);
-  return {
-    apiVersion: 'v1',
-    kind: 'ServiceAccount',
-    metadata: { name, annotations: Object.fromEntries(entries) },
-  };
+  const metadata = { name, annotations: Object.fromEntries(entries) };
+  return { apiVersion: 'v1', kind: 'ServiceAccount', metadata };
 }
 
 function createPod(name: string, more = {}, env: object[] = []) {
