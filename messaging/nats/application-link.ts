@@ -1,7 +1,8 @@
 // A host's connection to the application account, over which it takes the requests of a service and sends them again.
 import type { MsgHdrs } from '@nats-io/transport-node';
-import { type ApplicationLink, isImportedReply, type TakenRequest } from '../application-account.ts';
+import type { ApplicationLink, TakenRequest } from '../application-account.ts';
 import { safeReplySubject } from '../checks.ts';
+import { isImportedReply } from '../inboxes.ts';
 import { NatsBus } from './bus.ts';
 import { openLink } from './open-link.ts';
 import type { NatsOptions } from './options.ts';

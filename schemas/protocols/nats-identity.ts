@@ -19,6 +19,8 @@ export interface NodeSupport {
   readonly canIsolate?: boolean;
   /** The node applies `isIsolated` only to a new pod. One of 0.11 would cut a running pod off. */
   readonly keepsIsolation?: boolean;
+  /** The pod has started without the proxy, and so gets the credential itself. */
+  readonly isDirect?: boolean;
   /** The node closes the pod's connections after it has replaced the credential, so they need no revocation. */
   readonly canReconnect?: boolean;
   /** Set if the pod has a credential. `validMs` is how long its connections stay valid, or zero if that is unknown. */

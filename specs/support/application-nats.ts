@@ -58,12 +58,13 @@ resolver_preload { ${preload.join(', ')} }`;
   await once(listener.listen(0, '127.0.0.1'), 'listening');
   const proxyPort = (listener.address() as AddressInfo).port;
   const inboxPrefix = applicationInbox('pod');
-  const credsOf = async (parts: Partial<NatsGrant>, user = newUser()) => {
-    const permissions = applicationPermissions(
+  const credsOf = async (parts: Partial<NatsGrant>, user = newUser(), mayRespond = false) => {
+    const granted = applicationPermissions(
       grantFrom((part) => parts[part] ?? [], 'default'),
       'spec',
       'pod',
     );
+    const permissions = { ...granted, mayRespond };
     return credsText(
       await applicationJwt(applicationSigner(seeds), { name: 'pod', ...user, permissions }),
       user.seed,
@@ -98,7 +99,7 @@ resolver_preload { ${preload.join(', ')} }`;
     admin: async () => dial(server.url, credsText(await userJwt(seeds, unlimited), seed)),
     direct: async (parts: Partial<NatsGrant>) => dial(server.url, await credsOf(parts), inboxPrefix),
     isolated: async (parts: Partial<NatsGrant>, target?: Servers) =>
-      viaProxy(await substituteFor(await credsOf(parts), target)),
+      viaProxy(await substituteFor(await credsOf(parts, undefined, true), target)),
     async publish(names: readonly AccountName[], podRevocations = {}) {
       const current = await buildTrustConfig(seeds, 'spec', {}, podRevocations);
       await push(names.map((name) => current.accounts[config[name]!]!));

@@ -54,6 +54,24 @@ describe('a reply subject', () => {
     expect([seen, refusals()]).toEqual([['mine.a', 'é'], refused.map((one) => `reply ${one}`)]);
   });
 
+  test("of a caller gets the pod's reply if it is a private inbox, and not if it is a bucket's", async () => {
+    const pod = await nats.isolated({ subscribe: ['ask'], publish: ['mine'] });
+    pod.subscribe('ask', { callback: (_, one) => void one.respond('reply') });
+    await pod.flush();
+    const seen: string[] = [];
+    for (const subject of ['$KV.>', 'payments.new', '_INBOX_other.a', 'mine'])
+      owner.subscribe(subject, { callback: (_, one) => void seen.push(one.subject) });
+    for (const reply of ['$KV.vault.key', 'payments.new']) owner.publish('ask', '', { reply });
+    const answer = await owner.request('ask', '', { ...WAIT, reply: '_INBOX_shop.a', noMux: true });
+    for (const subject of ['_INBOX_other.a', 'mine']) pod.publish(subject);
+    await until('the last message has arrived', () => seen.includes('mine') || undefined);
+    expect([answer.string(), seen]).toEqual(['reply', ['mine']]);
+    expect(await untilTraffic((one) => one.refusals.length === 3)).toMatchObject({ requests: 3, replies: 1 });
+    expect(refusals()).toEqual(
+      ['$KV.vault.key', 'payments.new', '_INBOX_other.a'].map((one) => `publish ${one}`),
+    );
+  });
+
   test("of a pull is in the inbox, or a pod could repeat another publisher's message", async () => {
     await createOrders();
     await owner.request('orders.paid', '', WAIT);

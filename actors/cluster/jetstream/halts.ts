@@ -11,7 +11,7 @@ type Unacknowledged = Report['unacknowledged'];
 export interface ConsumerReading extends Reading {
   readonly config: Config;
   readonly paused?: boolean;
-  readonly ack_floor?: { readonly last_active?: string };
+  readonly ack_floor?: { readonly stream_seq?: number; readonly last_active?: string };
   readonly num_ack_pending?: number;
   readonly num_redelivered?: number;
 }

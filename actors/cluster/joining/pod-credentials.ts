@@ -159,7 +159,7 @@ export class PodCredentials {
     const problem = identityProblem(account, cluster);
     if (problem)
       throw new TroupeError('INVALID', `ServiceAccount "${account.metadata.name}" is invalid: ${problem}`);
-    const { canIsolate, keepsIsolation, canReconnect, replaces } = decode(data) as NodeSupport;
+    const { canIsolate, keepsIsolation, isDirect, canReconnect, replaces } = decode(data) as NodeSupport;
     const exempt = isExempt(account.metadata.annotations);
     const isIsolated = keepsIsolation ? !exempt : asksForIsolation(account);
     if (isIsolated && !canIsolate)
@@ -168,7 +168,9 @@ export class PodCredentials {
     const expiresAt = clock.now() + lifetimeMs;
     const keyName = `${uid}-${grant}`;
     const user = { keyName, name: `pod/${namespace}/${name}`.slice(0, 100), expiresAt };
-    const permissions = podPermissions(account, cluster, uid);
+    // This lets the pod reply to a private inbox. Only the proxy keeps it from replying anywhere else.
+    const mayRespond = keepsIsolation && isIsolated && !isDirect;
+    const permissions = { ...podPermissions(account, cluster, uid), mayRespond };
     const { publicKey, creds } = await signer.sign({ ...user, permissions });
     const service = serviceGrantOf(account);
     const credential = service && sha256(uid).slice(0, 12);

@@ -3,11 +3,13 @@
 // has stored before, so each of them must be a place where the pod's own message would do no more harm.
 //
 // Each character of a subject is one byte.
+import { isInbox } from '../../../messaging/inboxes.ts';
 import type { Operation } from '../../../messaging/nats/scanner.ts';
 import { orElse } from '../../../schemas/errors.ts';
 import type { TrafficRefusal } from '../../../schemas/protocols/nats-traffic.ts';
 
 /** A server maps the prefix of its JetStream domain to `$JS.API` before it checks permissions. */
+const DOMAIN = /^\$JS\.[^.]+\.API\./;
 const CREATES_CONSUMER = /^\$JS\.([^.]+\.)?API\.CONSUMER\.(DURABLE\.)?CREATE\./;
 /**
  * The replies to these are stored messages under their own subjects. A stream that received one would store it under
@@ -55,6 +57,16 @@ const bytesOf = (text: string) => Buffer.from(text).toString('latin1');
 
 /** Whether {@link refusalOf} reads the body of a message to this subject. */
 export const readsBody = (subject: string): boolean => CREATES_CONSUMER.test(subject);
+
+/** The server lets a pod reply to any request that it has received, which the proxy limits to inboxes. */
+export const mayAnswer = (subject: string, grant: Grant): boolean =>
+  isInbox(subject) || grant.publish.test(subject);
+
+/** Without this, a caller could have the pod's reply stored in any stream or bucket. */
+export function subjectRefusal(subject: string, grant: Grant): Refusal | undefined {
+  if (mayAnswer(subject.replace(DOMAIN, '$JS.API.').replace('$JS.API.$KV.', '$KV.'), grant)) return undefined;
+  return { operation: 'publish', subject, reason: 'the subject must be in nats.troupe.dev/publish' };
+}
 
 /** Says why the message is refused, if it is. */
 export function refusalOf(

@@ -1,8 +1,9 @@
 // Checks and counts the operations of one connection, after the pod has logged in. It does no I/O.
+import { isInbox } from '../../../messaging/inboxes.ts';
 import { ackAddressOf } from '../../../messaging/nats/frames.ts';
 import { type Operation, ProtocolError, wrongArguments } from '../../../messaging/nats/scanner.ts';
 import type { Interest, Link, Loss, PodRecord } from './pod-record.ts';
-import { type Grant, readsBody, refusalOf } from './rules.ts';
+import { type Grant, mayAnswer, readsBody, refusalOf, subjectRefusal } from './rules.ts';
 import { type Moment, moment, SLOT } from './tally.ts';
 
 /** For all connections of a pod. The messages of further subscriptions count only for the pod. */
@@ -39,6 +40,8 @@ export class Session {
   /** By their IDs, without those in the pod's inbox. */
   private readonly subscriptions = new Map<string, Subscription>();
   private isAccepted = false;
+  /** Whether a caller has named a reply subject that is neither granted nor an inbox. The server allows replies there. */
+  private hasForeignCaller = false;
   private now: Moment = moment();
   /** Of the message that `needs` has seen last. */
   private subject = '';
@@ -101,7 +104,9 @@ export class Session {
     const { subject, grant, now } = this;
     const { requests } = this.record;
     const reply = message.reply();
-    const refusal = refusalOf(message, subject, reply, grant, requests);
+    const refusal =
+      (this.hasForeignCaller ? subjectRefusal(subject, grant) : undefined) ??
+      refusalOf(message, subject, reply, grant, requests);
     if (refusal) {
       this.record.refuse(this.link, refusal.operation, refusal.subject, now);
       // With the server's own words, a client fails the request and keeps its connection.
@@ -109,7 +114,7 @@ export class Session {
     }
     // What the server will refuse is neither a reply nor an acknowledgement.
     if (subject.startsWith('$JS.')) this.countJetStream(message);
-    else if (requests.isWaiting(subject) && grant.publish.test(subject))
+    else if (requests.isWaiting(subject) && mayAnswer(subject, grant))
       requests.answer(subject, message.headerBytes > 0 && SERVICE_ERROR.test(message.headers()), now);
     // A router has done its part once it has passed the request on.
     if (reply !== undefined && requests.isWaiting(reply) && !this.isOwn(reply) && grant.publish.test(subject))
@@ -140,9 +145,10 @@ export class Session {
     const subscription = this.subscriptions.get(id);
     if (subscription && ++subscription.received >= subscription.max) this.remove(id);
     const reply = message.reply();
+    const isOutside = reply !== undefined && !this.grant.isInboxOnly && !this.grant.publish.test(reply);
+    if (isOutside && !isInbox(reply)) this.hasForeignCaller = true;
     if (reply?.startsWith('$JS.')) return void this.countDelivery(reply);
-    if (reply !== undefined && !this.grant.isInboxOnly && !this.grant.publish.test(reply))
-      record.requests.lend(reply, now);
+    if (isOutside) record.requests.lend(reply, now);
     const tally = subscription?.interest.tally ?? (this.isOwn(message.field(1)) ? undefined : record.total);
     if (!tally) return;
     tally.add(SLOT.messages, now);

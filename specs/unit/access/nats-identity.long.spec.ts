@@ -196,6 +196,7 @@ test('a pod gets files and variables, which its own variables can use and overri
   });
   expect(file('web', variables('web').NATS_CA!)).toBe('PEM');
   expect(credential('web').permissions).toEqual({
+    mayRespond: false,
     publish: [`${inbox}.>`, 'a.>'],
     subscribe: [`${inbox}.>`],
   });
@@ -376,6 +377,11 @@ describe('an account that is not exempt', () => {
     ]);
     expect(revoked.filter((key) => keys.includes(key))).toEqual([]);
     expect(events).toEqual(expect.arrayContaining(['older NotIsolated', 'newer StillIsolated']));
+    // Only behind the proxy may a pod reply to any subject that a caller names.
+    expect(credential('older').permissions.mayRespond).toBe(false);
+    await cluster.apply(account('newer', values));
+    await cluster.advance('1h');
+    expect(kept.get(uid).permissions.mayRespond).toBe(true);
   });
 
   test('an agent of 0.11 gets the answer that a host of 0.11 gives', async () => {

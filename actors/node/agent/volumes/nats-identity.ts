@@ -326,6 +326,7 @@ export class PodNatsIdentity {
         ...this.reconnects.support(Boolean(this.current)),
         canIsolate: true,
         keepsIsolation: true,
+        isDirect: this.isIsolated === false,
       };
       const { credential } = await node.natsIdentities!.client.podCredential({ ...pod, ...support });
       await lastKnown.save(id, credential);

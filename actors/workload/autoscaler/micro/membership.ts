@@ -1,12 +1,8 @@
 // A host's membership in the queue groups of one micro service. Its connection may use only that service's subjects.
 // When the credential is half expired or the subjects change, a new connection joins before the previous one leaves.
-import {
-  type ApplicationLink,
-  isImportedReply,
-  isInbox,
-  type TakenRequest,
-} from '../../../../messaging/application-account.ts';
+import type { ApplicationLink, TakenRequest } from '../../../../messaging/application-account.ts';
 import { asTroupeError, errorHeaders } from '../../../../messaging/envelope.ts';
+import { isImportedReply, isInbox } from '../../../../messaging/inboxes.ts';
 import type { Bus, Subscription, World } from '../../../../messaging/ports.ts';
 import { grantFrom } from '../../../../schemas/access/nats-grant.ts';
 import {
