@@ -1,5 +1,9 @@
 // An unchanged NATS micro service scales from and to zero, with two hosts on a real nats-server.
 
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { headers } from '@nats-io/transport-node';
 import { HELD_LIMITS } from '../../actors/workload/autoscaler/held-limits.ts';
 import { SCALE_FROM_ZERO } from '../../actors/workload/autoscaler/service-requests.ts';
@@ -7,6 +11,7 @@ import { explain } from '../../client/causes.ts';
 import { seededRandom } from '../../messaging/memory/seeded-random.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { RequestRate } from '../../schemas/service/request-rate.ts';
+import { hasJavaClient, javaCommand } from '../support/java-programs.ts';
 import {
   type Declaration,
   type MicroCluster,
@@ -119,6 +124,37 @@ test('a request from another account gets its reply, also while the host replace
   request.respond('late');
   expect(await slow).toBe('late');
 });
+
+if (hasJavaClient)
+  test('a Java service gets the request that started it, from another account or a private inbox', async () => {
+    const [program, ...args] = javaCommand('specs/support/nats-programs/Orders.java');
+    const { nats } = spec;
+    await nats.importService('orders.>');
+    const other = await nats.admin();
+    await start({ subjects: 'orders.get' }, 1);
+    spec.pods.paused = true;
+    HELD_LIMITS.waitMs = 90_000;
+    const replies = [
+      ask('orders.get', '', { timeout: 90_000 }),
+      ask('orders.get', '', { timeout: 90_000, reply: '_INBOX_shop.1', noMux: true }),
+      outcome(other.request('orders.get', '', { timeout: 90_000 })),
+    ];
+    await untilTaken(3);
+    const NATS_CREDS = join(nats.server.directory, 'pod.creds');
+    const creds = await nats.credsOf({ subscribe: ['orders.>', '$SRV.>'] }, undefined, true);
+    writeFileSync(NATS_CREDS, await nats.substituteFor(creds));
+    const env = {
+      NATS_URL: `nats://127.0.0.1:${nats.proxyPort}`,
+      NATS_CREDS,
+      NATS_INBOX_PREFIX: '_INBOX.pod',
+    };
+    const java = spawn(program!, args, { env, stdio: 'inherit' });
+    try {
+      expect(await Promise.all(replies)).toEqual(['java', 'java', 'java']);
+    } finally {
+      if (java.kill('SIGKILL')) await once(java, 'exit');
+    }
+  });
 
 test("a host's error reaches a private inbox, and no other subject that a caller names", async () => {
   await start();
