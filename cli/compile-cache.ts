@@ -40,10 +40,9 @@ export function useCompileCache(dist: string): void {
   const { extensions } = createRequire(dist + sep);
   const loadUncached = extensions['.js'];
   extensions['.js'] = (module, file) => {
-    const source = file.startsWith(dist + sep) && file.endsWith('.cjs') && readFileSync(file, 'utf8');
-    // A script cannot call `import()`.
-    if (!source || source.includes('import(')) return loadUncached(module, file);
-    const run = cache.compile(file, source).runInThisContext();
+    const script = file.startsWith(dist + sep) && file.endsWith('.cjs') && cache.compile(file);
+    if (!script) return loadUncached(module, file);
+    const run = script.runInThisContext();
     run.call(module.exports, module.exports, createRequire(file), module, file, dirname(file));
   };
   process.once('exit', () => cache.flush());
@@ -59,7 +58,8 @@ class CompileCache {
     this.#directory = directory;
   }
 
-  compile(filename: string, source: string): Script {
+  /** Undefined for a bundle that calls `import()`, which a script cannot. */
+  compile(filename: string): Script | undefined {
     const tag = cachedDataVersionTag();
     const { ino, ctimeMs } = statSync(filename);
     const entry = {
@@ -68,6 +68,8 @@ class CompileCache {
       version: `${ino} ${ctimeMs}`,
     };
     const cachedData = read(entry);
+    const source = readFileSync(filename, 'utf8');
+    if (!cachedData && source.includes('import(')) return undefined;
     const code = `(function (exports, require, module, __filename, __dirname) {${source}\n})`;
     const script = new Script(code, { filename, cachedData });
     this.#loaded.set(entry, script);
