@@ -2,7 +2,7 @@
 
 import type { ActorId } from '../messaging/identity.ts';
 import type { Headers } from '../messaging/ports.ts';
-import type { ByteStream, StreamVerb } from '../messaging/stream/index.ts';
+import { type ByteStream, FORWARD_LIMITS, type StreamVerb } from '../messaging/stream/index.ts';
 import { checkEncodable } from '../messaging/verb-options.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { containerNamesOf } from './inputs.ts';
@@ -65,7 +65,7 @@ export class PodStreams {
       window?.release();
     };
     try {
-      const limits = window && { windowBytes: window.windowBytes };
+      const limits = verb === 'portforward' ? FORWARD_LIMITS : window && { windowBytes: window.windowBytes };
       const stream = await openApiStream(this.#requester, verb, id, body, combined.signal, limits, headers);
       if (stream.signal.aborted) release();
       else stream.signal.addEventListener('abort', release);

@@ -1,8 +1,11 @@
 // Writes the frames of a SPDY connection in order. Data frames that are added during a write share the next one,
-// because through TLS and a WebSocket, each write takes a system call and a turn of the event loop.
+// because through TLS and a WebSocket, each write takes a system call and a turn of the event loop. Consecutive data
+// of one stream also shares a frame, because kubectl makes a write for each.
 import type { Writable } from 'node:stream';
 import { dataFrameHead } from './frames.ts';
 
+/** The data of the largest frame. */
+export const FRAME_BYTES = 128 * 1024;
 /** Senders wait while this much is queued behind a write. */
 const BATCH_BYTES = 256 * 1024;
 
@@ -10,6 +13,8 @@ export class FrameWriter {
   private readonly socket: Writable;
   private readonly queued: Uint8Array[] = [];
   private queuedBytes = 0;
+  /** The data frame at the end of the queue, and the index of its head. */
+  private openFrame: { readonly stream: number; readonly at: number; length: number } | undefined;
   private writesInFlight = 0;
   private readonly waiters: (() => void)[] = [];
 
@@ -21,8 +26,12 @@ export class FrameWriter {
   /** Resolves when more can be added. The caller must not change `bytes` afterwards. */
   async data(stream: number, bytes: Uint8Array, isLast: boolean): Promise<void> {
     if (this.socket.destroyed) return;
-    const head = dataFrameHead(stream, bytes.length, isLast);
-    this.queued.push(head, bytes);
+    if (this.openFrame?.stream !== stream || this.openFrame.length + bytes.length > FRAME_BYTES)
+      this.openFrame = { stream, at: this.queued.length, length: 0 };
+    this.openFrame.length += bytes.length;
+    const head = dataFrameHead(stream, this.openFrame.length, isLast);
+    this.queued[this.openFrame.at] = head;
+    this.queued.push(bytes);
     this.queuedBytes += head.length + bytes.length;
     if (this.writesInFlight === 0 || isLast) this.flush();
     // The socket's buffer counts too, since a control frame moves the queue there.
@@ -39,6 +48,7 @@ export class FrameWriter {
   flush(): void {
     const parts = this.queued.splice(0);
     this.queuedBytes = 0;
+    this.openFrame = undefined;
     if (parts.length === 0 || this.socket.destroyed) return;
     this.writesInFlight += 1;
     this.socket.write(Buffer.concat(parts), () => {

@@ -1,6 +1,8 @@
 // One bidirectional stream of a SPDY connection. Each direction closes separately. Unread data counts toward the
 // connection's backlog, which pauses the socket until the data is read.
+import { ABORTED } from '../../messaging/shared-abort.ts';
 import { type Backlog, ChunkQueue } from './chunk-queue.ts';
+import { FRAME_BYTES } from './frame-writer.ts';
 
 /** The operations that a stream needs from its connection. */
 export interface StreamHost {
@@ -11,9 +13,6 @@ export interface StreamHost {
   closed(stream: number): void;
   reset(stream: SpdyStream): void;
 }
-
-/** The largest frame. It holds a whole message of a NATS stream, which then takes one write. */
-const CHUNK_BYTES = 128 * 1024;
 
 export class SpdyStream implements AsyncIterable<Uint8Array> {
   readonly id: number;
@@ -41,8 +40,8 @@ export class SpdyStream implements AsyncIterable<Uint8Array> {
   /** Writes in call order, and resolves when more can be written. Data for a closed stream is dropped. */
   write(bytes: Uint8Array): Promise<void> {
     return this.inOrder(async () => {
-      for (let at = 0; at < bytes.length && this.canSend; at += CHUNK_BYTES) {
-        await this.host.send(this.id, bytes.subarray(at, at + CHUNK_BYTES), false);
+      for (let at = 0; at < bytes.length && this.canSend; at += FRAME_BYTES) {
+        await this.host.send(this.id, bytes.subarray(at, at + FRAME_BYTES), false);
       }
     });
   }
@@ -85,7 +84,7 @@ export class SpdyStream implements AsyncIterable<Uint8Array> {
 
   /** Called when the stream is reset or its connection closes. */
   finish(): void {
-    this.controller.abort();
+    this.controller.abort(ABORTED);
     this.incoming.end();
     this.onReply();
   }

@@ -30,7 +30,8 @@ export function toMessage(frame: Frame): { data: Uint8Array; headers: Headers } 
       return message({ sequence: frame.sequence, window: frame.windowBytes });
     case 'bytes': {
       const { sequence, channel, bytes, isLast } = frame;
-      return message({ sequence, channel, ...(isLast && { close: 1 }) }, bytes);
+      const headers = { [HEADER.sequence]: String(sequence), [HEADER.channel]: channel };
+      return { data: bytes, headers: isLast ? { ...headers, [HEADER.close]: '1' } : headers };
     }
     case 'credit':
       return message({ last: frame.last, channel: frame.channel, credit: frame.readBytes });
@@ -43,7 +44,7 @@ export function toMessage(frame: Frame): { data: Uint8Array; headers: Headers } 
   }
 }
 
-type Field = 'sequence' | 'channel' | 'close' | 'window' | 'credit' | 'last' | 'end';
+type Field = 'sequence' | 'channel' | 'window' | 'credit' | 'last' | 'end';
 
 function message(fields: Partial<Record<Field, string | number>>, data: Uint8Array = EMPTY) {
   const headers: Record<string, string> = {};

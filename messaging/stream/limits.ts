@@ -22,3 +22,9 @@ export const STREAM_LIMITS: StreamLimits = {
   silenceMs: 15_000,
   openMs: 15_000,
 };
+
+/**
+ * Both ends of a forwarded connection. nats-server reads 64 KiB at a time, and allocates a buffer for each message that
+ * two reads share. With smaller messages, it collects a quarter of the garbage.
+ */
+export const FORWARD_LIMITS: Partial<StreamLimits> = { chunkBytes: 16 * 1024 };

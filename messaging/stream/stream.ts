@@ -2,9 +2,11 @@
 // lose messages, so each direction has sequence numbers: a duplicate is dropped, and a gap ends the stream with
 // STREAM_BROKEN. Each channel has credit-based flow control, so a slow reader costs one window and blocks no other
 // stream. Both sides send keepalives, so a stream's resources are released soon after its peer dies.
+
 import { fromStatus, isStatus, TroupeError } from '../../schemas/errors.ts';
 import { asTroupeError, statusOf } from '../envelope.ts';
 import type { Bus, Clock, Headers, Message, Timer } from '../ports.ts';
+import { ABORTED } from '../shared-abort.ts';
 import { type Frame, toFrame, toMessage } from './frame.ts';
 import { IncomingChannel } from './incoming.ts';
 import type { StreamLimits } from './limits.ts';
@@ -68,7 +70,7 @@ export class ByteStream {
     this.opened = new Promise((resolve, reject) => {
       this.#onOpen = resolve;
       this.done.then(
-        () => reject(new TroupeError('UNAVAILABLE', 'the stream closed before it opened')),
+        () => this.#isOpen || reject(new TroupeError('UNAVAILABLE', 'the stream closed before it opened')),
         reject,
       );
     });
@@ -236,7 +238,7 @@ export class ByteStream {
     for (const channel of this.#outgoing.values()) channel.finish(failure);
     if (failure) this.#reject(failure);
     else this.#resolve(result);
-    this.#closed.abort();
+    this.#closed.abort(ABORTED);
   }
 
   /** Periodically sends a keepalive, and fails the stream if the peer has been silent for too long. */

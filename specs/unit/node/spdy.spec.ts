@@ -5,6 +5,7 @@ import { constants, createDeflate, type Deflate } from 'node:zlib';
 import fc from 'fast-check';
 import { SpdyConnection } from '../../../drivers/spdy/connection.ts';
 import { DICTIONARY } from '../../../drivers/spdy/dictionary.ts';
+import { FRAME_BYTES, FrameWriter } from '../../../drivers/spdy/frame-writer.ts';
 import {
   CONTROL,
   controlFrame,
@@ -37,6 +38,33 @@ async function readAll(source: AsyncIterable<Uint8Array>): Promise<string> {
   for await (const chunk of source) chunks.push(chunk);
   return Buffer.concat(chunks).toString();
 }
+
+test('consecutive data of a stream shares a frame, and keeps its order among the other frames', async () => {
+  const socket = new PassThrough();
+  const writer = new FrameWriter(socket);
+  const send = (stream: number, text: string, isLast = false) =>
+    void writer.data(stream, Buffer.from(text), isLast);
+  const large = 'x'.repeat(FRAME_BYTES);
+  for (const text of ['first', 'a', 'b']) send(1, text);
+  for (const text of ['c', large, 'd']) send(3, text);
+  writer.control(pingFrame(1));
+  send(3, 'e');
+  send(3, '', true);
+  const frames = new FrameReader().push(Buffer.concat(await socket.end().toArray()));
+  expect(
+    frames.map((frame) =>
+      frame.kind === 'data' ? [frame.stream, String(frame.bytes), frame.isLast] : 'ping',
+    ),
+  ).toEqual([
+    [1, 'first', false],
+    [1, 'ab', false],
+    [3, 'c', false],
+    [3, large, false],
+    [3, 'd', false],
+    'ping',
+    [3, 'e', true],
+  ]);
+});
 
 test('parses frames that are split at any byte', () => {
   const bytes = Buffer.concat([
@@ -169,8 +197,11 @@ test('sends 2 MiB of small frames in order, in a few writes', async () => {
   for (const chunk of chunks) await stream.write(chunk);
   await stream.end();
   await new Promise<void>((resolve) => socket.end(resolve));
-  const frames = [...chunks.map((chunk) => dataFrame(1, chunk, false)), dataFrameHead(1, 0, true)];
-  expect(Buffer.concat(writes.slice(1)).equals(Buffer.concat(frames))).toBe(true);
+  const frames = new FrameReader()
+    .push(Buffer.concat(writes.slice(1)))
+    .filter((frame) => frame.kind === 'data');
+  expect(Buffer.concat(frames.map(({ bytes }) => bytes)).equals(Buffer.concat(chunks))).toBe(true);
+  expect(frames.findIndex(({ isLast }) => isLast)).toBe(frames.length - 1);
   expect(writes.length).toBeLessThanOrEqual(11);
 });
 

@@ -4,6 +4,7 @@ import type { Bus, Clock, Message, Random } from '../../../../messaging/ports.ts
 import {
   acceptStream,
   type ByteStream,
+  FORWARD_LIMITS,
   STREAM_CHANNELS,
   type StreamLimits,
   type StreamVerb,
@@ -57,7 +58,7 @@ export class StreamAcceptor {
       peer: 'the client',
       incoming,
       outgoing,
-      limits: limits.stream,
+      limits: verb === 'portforward' ? { ...FORWARD_LIMITS, ...limits.stream } : limits.stream,
       signal,
       rendezvous,
     };

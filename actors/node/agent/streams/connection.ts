@@ -1,6 +1,8 @@
 // Copies data between a stream and a connection to a pod. Each direction closes independently, and the stream ends when
 // the pod closes its side.
+
 import type { Clock } from '../../../../messaging/ports.ts';
+import { ABORTED } from '../../../../messaging/shared-abort.ts';
 import type { ByteStream } from '../../../../messaging/stream/index.ts';
 import type { Connection } from '../../ports/runtime.ts';
 
@@ -27,7 +29,7 @@ export async function pumpConnection(
     }
     const waiting = new AbortController();
     const timeout = clock.sleep(hasOutput ? 0 : REFUSAL_MS, waiting.signal);
-    await Promise.race([connection.failed, timeout]).finally(() => waiting.abort());
+    await Promise.race([connection.failed, timeout]).finally(() => waiting.abort(ABORTED));
     await stream.closeChannel('data');
   } finally {
     stream.signal.removeEventListener('abort', close);

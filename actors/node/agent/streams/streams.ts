@@ -1,7 +1,9 @@
 // The streaming verbs of a node: logs, exec, attach, portforward and import. The work stops when its stream ends, and a
 // stream ends when its container or sandbox does.
+
 import { decode, HEADER } from '../../../../messaging/envelope.ts';
 import type { Message } from '../../../../messaging/ports.ts';
+import { ABORTED } from '../../../../messaging/shared-abort.ts';
 import type { ByteStream } from '../../../../messaging/stream/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { AttachRequest, ExecRequest } from '../../../../schemas/protocols/node.ts';
@@ -191,7 +193,7 @@ export class NodeStreams {
     check();
     return () => {
       worker.listeners.delete(check);
-      done.abort();
+      done.abort(ABORTED);
     };
   }
 }
