@@ -80,7 +80,7 @@ class CompileCache {
     return script;
   }
 
-  /** Each command has a bundle of its own, so its first run misses, and adds its functions to the shared bundles too. */
+  /** Each command has its own bundle, so its first run misses, and adds its functions to the shared entries too. */
   flush(): void {
     for (const [entry, script] of this.#loaded)
       if (this.#hasMissed && entry.tag === cachedDataVersionTag()) write(entry, script);
