@@ -30,7 +30,7 @@ const Report = t.intersection([
     halts: t.array(Halt),
     /** The number of messages that have used up `max_deliver`. */
     exhausted: t.number,
-    /** Since when a consumer with redelivered messages has had no acknowledgement after `lastAck`, and its `surplus` then. */
+    /** Since when a consumer that redelivers has had no acknowledgement after `lastAck`, and its `surplus` then. */
     unacknowledged: t.type({ since: t.number, lastAck: t.string, surplus: t.number }),
   }),
 ]);

@@ -40,7 +40,7 @@ export class Session {
   /** By their IDs, without those in the pod's inbox. */
   private readonly subscriptions = new Map<string, Subscription>();
   private isAccepted = false;
-  /** Whether a caller has named a reply subject that is neither granted nor an inbox. The server allows replies there. */
+  /** Whether a caller has named a reply subject that is neither granted nor an inbox, which the server allows. */
   private hasForeignCaller = false;
   private now: Moment = moment();
   /** Of the message that `needs` has seen last. */

@@ -24,7 +24,7 @@ export interface Instance {
   readonly endpoints: readonly Endpoint[];
 }
 
-/** Reads a reply to `$SRV.STATS`. Clients differ in what they omit or set to null, so only an ID and subjects are needed. */
+/** Reads a reply to `$SRV.STATS`. Clients omit different fields, so only an ID and subjects are needed. */
 export function instanceOf(data: Uint8Array): Instance | undefined {
   const stats = orElse(undefined, () => decode(data));
   if (!isPlainObject(stats) || typeof stats.id !== 'string') return undefined;
