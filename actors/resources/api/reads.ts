@@ -292,9 +292,9 @@ export class ReadHandler {
   }
 }
 
-/** True for a gateway's get of a stored object's current version. Reading may add a label to a Namespace. */
+/** True for a gateway's get of a stored object's current version. */
 export function isEncodedGet({ kind, message, options }: AddressedRequest): boolean {
-  const isAsStored = kind.plural !== 'events' && !kind.isNamespace && !kind.convertAll;
+  const isAsStored = kind.plural !== 'events' && !kind.convertAll;
   return HEADER.batch in message.headers && options.resourceVersion === undefined && isAsStored;
 }
 

@@ -62,7 +62,8 @@ export function storedJson(entry: ViewEntry, kind: Kind, form?: BatchForm): Uint
 }
 
 function servedLayout(entry: ViewEntry, kind: Kind): Layout | undefined {
-  const layout = kind.convertAll ? undefined : entry.summary(layoutOf);
+  // A migration can add a label to a Namespace.
+  const layout = kind.convertAll || kind.isNamespace ? undefined : entry.summary(layoutOf);
   if (!layout) return undefined;
   if (!kindIds.has(kind)) kindIds.set(kind, Symbol());
   const kindId = kindIds.get(kind);

@@ -40,6 +40,8 @@ test('a namespace always has the metadata.name label, even if it was stored with
   await world.clock.until(old.update('namespaces._.old', encode(record), 0));
   await world.clock.advance(5_000);
   expect((await world.clock.until(api.get('namespaces', 'old'))).metadata.labels).toEqual({ [label]: 'old' });
+  const { items } = await world.clock.until(api.list('namespaces', { labelSelector: `${label}=old` }));
+  expect(items.map(({ metadata }) => metadata.labels)).toEqual([{ [label]: 'old' }]);
 });
 
 test.each([1, 3])("deletes a namespace's contents, then the namespace (%i hosts)", async (hosts) => {
