@@ -11,7 +11,7 @@ import { digestOf } from '../../lab/registry/image.ts';
 import { tarOfDirectory, tarOfFiles } from '../../lab/registry/tar.ts';
 import { launchBrowser, openPage } from '../support/browser.ts';
 import { addProgram } from '../support/image-programs.ts';
-import { natsObject } from '../support/jetstream-objects.ts';
+import { natsObject, stateOf } from '../support/jetstream-objects.ts';
 import { bindingOf, grantOf, roleOf, rule } from '../support/rbac.ts';
 import {
   MAIN,
@@ -213,7 +213,8 @@ test('a worker is ready once it pulls, and is named while it acknowledges nothin
     natsObject('Stream', 'orders', { name: 'ORDERS', subjects: ['orders.>'] }),
     natsObject('Consumer', 'booker', { stream_name: 'ORDERS' }),
   ]);
-  await troupe('wait', '--for=condition=Ready', 'natsconsumer/booker', '--timeout=60s');
+  const isReady = async () => stateOf(await cluster.client.get('natsconsumer', 'booker')) === 'Ready';
+  await until('the consumer is ready', async () => (await isReady()) || undefined, 60_000);
   setMood('booker', 'fail');
   await deploy('booker', { streams: 'ORDERS/booker' }, 'pull', 'ORDERS', 'booker');
   await rolledOut('booker');
