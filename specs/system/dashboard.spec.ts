@@ -202,11 +202,11 @@ test("a pod's NATS subjects are plain text", async () => {
     { apiVersion: 'v1', kind: 'ServiceAccount', metadata: { name: 'app', annotations } },
     { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'app' }, spec },
   ] as never);
-  opened = await openPage(
-    browser,
-    (await own.dashboard()).url.replace(/#.*/, '#/actor?object=pods.default.app'),
-  );
+  const link = (await own.dashboard()).url;
+  opened = await openPage(browser, link);
   const { page } = opened;
+  await untilVisible(page, '.problems', 'RequestsFailing');
+  await page.goto(link.replace(/#.*/, '#/actor?object=pods.default.app'));
   await untilVisible(page, '.traffic tr', MARKUP);
   await untilVisible(page, '.title', '9 of 9 requests on "<img src=x');
   expect(await page.locator('.actor img').count()).toBe(0);
