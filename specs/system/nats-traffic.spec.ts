@@ -169,7 +169,6 @@ test('a service that mostly fails is named by why and the dashboard, until it is
     await page.goto(url.replace(/#.*/, `#/actor?object=pods.default.${await podOf('prices')}`));
     await page.locator('.title', { hasText: 'got an error' }).waitFor();
     await page.locator('.traffic tr', { hasText: /prices.get queue group q\d+<\S+s<\S+s/ }).waitFor();
-    if (process.env.SCREENSHOT) await page.screenshot({ path: process.env.SCREENSHOT });
     setMood('prices', '');
     await page.locator('.title[data-health=good]').waitFor();
   } finally {
