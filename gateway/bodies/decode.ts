@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { TroupeError } from '../../schemas/errors.ts';
 import { quote } from '../../schemas/findings.ts';
-import { isTooDeep, MAX_DEPTH } from '../../schemas/json.ts';
+import { hasInfinity, isTooDeep, MAX_DEPTH } from '../../schemas/json.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { parseYamlBody } from '../../schemas/yaml/task.ts';
 import { decodeProtobuf } from './protobuf.ts';
@@ -42,6 +42,7 @@ export function decodeBody(
   }
   const value = decoderFor(contentType)(bytes, onDuplicate);
   if (isTooDeep(value)) throw unreadableBody(`it is nested more than ${MAX_DEPTH} levels deep`);
+  if (hasInfinity(value)) throw unreadableBody('it has a number that is too large');
   return value;
 }
 

@@ -82,6 +82,35 @@ test.each(['{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"b"},}', '{
   },
 );
 
+test('a number that would be stored as null is refused, forwarded or not', async () => {
+  const spec = { type: 'object', required: ['size'], properties: { size: { type: 'number' } } };
+  const schema = { openAPIV3Schema: { type: 'object', properties: { spec } } };
+  await api.cluster.apply({
+    apiVersion: 'apiextensions.k8s.io/v1',
+    kind: 'CustomResourceDefinition',
+    metadata: { name: 'widgets.example.dev' },
+    spec: {
+      group: 'example.dev',
+      scope: 'Cluster',
+      names: { kind: 'Widget', plural: 'widgets' },
+      versions: [{ name: 'v1', served: true, storage: true, schema }],
+    },
+  });
+  const widgets = '/apis/example.dev/v1/widgets';
+  const widget = (name: string, size: string) =>
+    `{"apiVersion":"example.dev/v1","kind":"Widget","metadata":{"name":"${name}"},"spec":{"size":${size}}}`;
+  expect((await api.request('POST', widgets, { body: widget('a', '1e308') })).status).toBe(201);
+  for (const [method, path, body, type] of [
+    ['POST', widgets, widget('b', '1e999'), undefined],
+    ['POST', widgets, ` ${widget('b', '-1e999')}`, undefined],
+    ['PATCH', `${widgets}/a`, '{"spec":{"size":1e999}}', MERGE],
+    ['PATCH', `${widgets}/a?fieldManager=m&force=true`, widget('a', '1e999'), APPLY],
+  ] as const) {
+    const { value } = await api.request(method, path, { body, type });
+    expect(value).toMatchObject({ code: 400, message: expect.stringContaining('number that is too large') });
+  }
+});
+
 test('YAML may begin with a brace', async () => {
   const body = '{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}, data: {a: b}}';
   const { value } = await api.request('PATCH', `${MAPS}/c?fieldManager=m`, { body, type: APPLY });
