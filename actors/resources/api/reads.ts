@@ -1,6 +1,7 @@
 // Serves get, list and watch. A read sees every write that was acknowledged before it, or fails. A get reads from a
-// confirmed stream leader; lists and watches read the view after it has caught up with that leader. The exception is
-// `resourceVersion=0`: while the store is unavailable, a recently confirmed view answers it, with a warning.
+// confirmed stream leader. Lists, watches and some gets read the view after it has caught up with that leader.
+// The exception is `resourceVersion=0`: while the store is unavailable, a recently confirmed view answers it, with a
+// warning.
 // A user's kind that is too large for the view is listed from the store, and loaded for as long as it is watched.
 
 import { AFTER_LIST, type BatchForm } from '../../../messaging/batch-form.ts';
