@@ -166,7 +166,8 @@ export const API_MESSAGES: readonly MessageRow[] = [
   ),
   row(
     'portforward',
-    "One connection to a port of a pod. With the header `Troupe-Dial: address`, it skips the pod's loopback.",
+    "One connection to a port of a pod. With the header `Troupe-Dial: address`, it skips the pod's loopback. " +
+      'With `Troupe-Object-Uid`, a pod with another UID is `NOT_FOUND`.',
     '`{ port }`',
     'a [stream](#streams): `data` up and down',
   ),

@@ -41,6 +41,8 @@ export const HEADER = {
    * whereas a host of 0.11 would refuse an option in the body.
    */
   dial: 'Troupe-Dial',
+  /** On a stream request: the UID that the object must have. A host of 0.11 ignores it. */
+  objectUid: 'Troupe-Object-Uid',
   /** Options of an API verb, a JSON object. */
   options: 'Troupe-Options',
   /** Ends a stream: `ok`, or a Status as JSON. */

@@ -34,6 +34,7 @@ const PASSED_HEADERS = [
   HEADER.timeout,
   HEADER.commandTimeout,
   HEADER.dial,
+  HEADER.objectUid,
   HEADER.window,
   HEADER.traceparent,
   HEADER.prefer,

@@ -1,54 +1,76 @@
 // `…/pods/web/portforward`: multiplexes connections to a pod's ports over one SPDY connection. Each forwarded
 // connection has two streams with the same request ID, one for data and one for errors.
 
+import { PodStreams } from '../../client/pod-streams.ts';
+import { RemoteConnection } from '../../client/remote.ts';
 import type { SpdyHeaders } from '../../drivers/spdy/headers.ts';
 import type { SpdyStream } from '../../drivers/spdy/stream.ts';
-import { asTroupeError } from '../../messaging/envelope.ts';
+import { asTroupeError, HEADER } from '../../messaging/envelope.ts';
 import { type PodStreamRequest, podKeyOf } from './stream-request.ts';
 
-interface StreamPair {
-  readonly data?: SpdyStream;
-  readonly error?: SpdyStream;
+export type PortDialer = (port: number) => Promise<RemoteConnection>;
+
+/** Finds the pod once for a session, whose connections then never reach a pod that replaces it. Errors: `NOT_FOUND`. */
+export async function portDialerOf(request: PodStreamRequest): Promise<PortDialer> {
+  const { client, namespace, name, signal } = request;
+  const { metadata } = await client.get('pods', podKeyOf(request));
+  const streams = new PodStreams(client.raw.requester);
+  const id = { plural: 'pods', namespace, name };
+  const headers = { [HEADER.objectUid]: metadata.uid! };
+  return async (port) =>
+    new RemoteConnection(await streams.open('portforward', id, { port }, signal, headers));
+}
+
+/** The first stream of a pair. The connection opens while the client waits for the reply, and opens the second. */
+interface FirstStream {
+  readonly stream: SpdyStream;
+  readonly type: string;
+  readonly port: number;
+  readonly opening: Promise<RemoteConnection>;
 }
 
 export class PortForwards {
-  private readonly request: PodStreamRequest;
-  /** The pairs that are still waiting for their second stream, by request ID. */
-  private readonly incomplete = new Map<string, StreamPair>();
+  private readonly dial: PortDialer;
+  /** By request ID. */
+  private readonly incomplete = new Map<string, FirstStream>();
 
-  /** Aborting the request's signal closes all connections. */
-  constructor(request: PodStreamRequest) {
-    this.request = request;
+  constructor(dial: PortDialer) {
+    this.dial = dial;
   }
 
   accept(stream: SpdyStream, headers: SpdyHeaders): void {
     const { streamtype: type, port: text = '', requestid: id = '' } = headers;
     const port = portOf(text);
-    const partial = this.incomplete.get(id) ?? {};
-    const isWanted = (type === 'data' || type === 'error') && partial[type] === undefined;
-    if (!isWanted || port === undefined) {
+    const first = this.incomplete.get(id);
+    const fitsFirst = !first || (first.type !== type && first.port === port);
+    if ((type !== 'data' && type !== 'error') || port === undefined || !fitsFirst) {
       stream.reset();
-      return;
-    }
-    const pair: StreamPair = { ...partial, [type]: stream };
-    if (pair.data && pair.error) {
+    } else if (first) {
       this.incomplete.delete(id);
-      void this.forward(port, pair.data, pair.error);
+      if (type === 'data') void this.forward(first.opening, stream, first.stream);
+      else void this.forward(first.opening, first.stream, stream);
     } else {
-      this.incomplete.set(id, pair);
+      const opening = this.dial(port);
+      const opened = opening.catch(() => undefined);
+      this.incomplete.set(id, { stream, type, port, opening });
       stream.signal.addEventListener('abort', () => {
-        if (this.incomplete.get(id) !== pair) return;
+        if (this.incomplete.get(id)?.stream !== stream) return;
         this.incomplete.delete(id);
         stream.discardInput();
+        void opened.then((connection) => connection?.close());
       });
     }
   }
 
   /** Never throws. */
-  private async forward(port: number, data: SpdyStream, error: SpdyStream): Promise<void> {
+  private async forward(
+    opening: Promise<RemoteConnection>,
+    data: SpdyStream,
+    error: SpdyStream,
+  ): Promise<void> {
     error.discardInput();
     try {
-      await relayPort(this.request, port, {
+      await relayPort(opening, {
         input: data,
         write: (bytes) => data.write(bytes),
         signal: data.signal,
@@ -79,13 +101,10 @@ export function portOf(text: string): number | undefined {
 
 /** Resolves when the pod closes its side, or the client resets the connection. */
 export async function relayPort(
-  request: PodStreamRequest,
-  port: number,
+  opening: Promise<RemoteConnection>,
   { input, write, signal }: ClientConnection,
 ): Promise<void> {
-  await using connection = await request.client.portForward(podKeyOf(request), port, {
-    signal: request.signal,
-  });
+  await using connection = await opening;
   signal.addEventListener('abort', () => void connection.close());
   if (signal.aborted) return;
   const pumpInput = async () => {

@@ -9,9 +9,9 @@ import { mayOutlastClient, relayCommand, requestedStreams, startCommand } from '
 import { keepAlive, webSocketPeer } from './keep-alive.ts';
 import { STREAM_LIMITS } from './limits.ts';
 import { serveWebSocketLogs } from './logs.ts';
-import { PortForwards } from './port-forward.ts';
+import { PortForwards, portDialerOf } from './port-forward.ts';
 import { SpdyCommandClient } from './spdy-command-client.ts';
-import { type PodStreamRequest, podKeyOf } from './stream-request.ts';
+import type { PodStreamRequest } from './stream-request.ts';
 import { negotiateTransport, type StreamTransport, TUNNELED_SPDY } from './transport.ts';
 import type { Upgrade } from './upgrade.ts';
 import { hasCloseChannel, WebSocketCommandClient } from './websocket-command-client.ts';
@@ -67,14 +67,14 @@ async function servePorts(
   upgrade: Upgrade,
   transport: StreamTransport,
 ): Promise<void> {
-  await streamRequest.client.get('pods', podKeyOf(streamRequest));
+  const dial = await portDialerOf(streamRequest);
   if (transport.type === 'websocket' && transport.protocol !== TUNNELED_SPDY) {
     const requested = requestedPorts(streamRequest.query);
     const webSocket = await upgrade.toWebSocket(transport.protocol);
     keepAlive(streamRequest.client.clock, upgrade.socket, webSocketPeer(webSocket));
-    return forwardPorts(streamRequest, requested, webSocket, transport.protocol);
+    return forwardPorts(streamRequest, dial, requested, webSocket, transport.protocol);
   }
-  const ports = new PortForwards(streamRequest);
+  const ports = new PortForwards(dial);
   const connection = await openSpdy(streamRequest, upgrade, transport, (stream, headers) =>
     ports.accept(stream, headers),
   );

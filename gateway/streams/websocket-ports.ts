@@ -6,7 +6,7 @@ import { Backlog, ChunkQueue } from '../../drivers/spdy/chunk-queue.ts';
 import { asTroupeError } from '../../messaging/envelope.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { STREAM_LIMITS } from './limits.ts';
-import { portOf, relayPort } from './port-forward.ts';
+import { type PortDialer, portOf, relayPort } from './port-forward.ts';
 import type { PodStreamRequest } from './stream-request.ts';
 import { WebSocketChannels } from './websocket-channels.ts';
 
@@ -29,6 +29,7 @@ export function requestedPorts(query: URLSearchParams): number[] {
 /** Closes the WebSocket when all connections have ended. */
 export async function forwardPorts(
   request: PodStreamRequest,
+  dial: PortDialer,
   ports: readonly number[],
   socket: WebSocket,
   protocol: string,
@@ -42,7 +43,7 @@ export async function forwardPorts(
     const [input, data, errors] = [inputs[index]!, 2 * index, 2 * index + 1];
     for (const channel of [data, errors]) void channels.send(channel, Buffer.of(port & 0xff, port >> 8));
     try {
-      await relayPort(request, port, {
+      await relayPort(dial(port), {
         input,
         write: (bytes) => channels.send(data, bytes),
         signal: request.signal,

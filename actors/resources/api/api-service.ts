@@ -425,7 +425,8 @@ export class ApiService {
       const others = host.registry.all.flatMap((one) => (one.streamTargets?.[verb] ? one.kind.plural : []));
       throw new TroupeError('UNSUPPORTED', `${plural} do not support ${verb}: only ${others.join(', ')} do`);
     }
-    const { node, body } = streamTarget(verb, await this.reads.object(address), decode(message.data));
+    const object = await this.reads.objectWithUid(address, message.headers[HEADER.objectUid]);
+    const { node, body } = streamTarget(verb, object, decode(message.data));
     await admitAction(address, { body, options: {}, user, warn: () => {} }, host);
     const request = { subject: host.subjects.node(node, verb), data: encode(body), headers: message.headers };
     if (message.headers[HEADER.rendezvous] === RENDEZVOUS_REQUESTED)

@@ -155,6 +155,17 @@ export class ReadHandler {
     return (await this.get(id, {})).value as ObjectOfPlural<Plural>;
   }
 
+  /** With a UID, the object comes from the view if that has it, and one that has replaced it is `NOT_FOUND`. */
+  async objectWithUid(id: ActorId, uid: string | undefined): Promise<KubeObject> {
+    const { view } = this.host;
+    const entry = uid !== undefined && view.isSynced ? view.get(keyOf(id)) : undefined;
+    const seen = entry && (presentRecord(entry.record, entry.revision) as KubeObject);
+    if (seen && seen.metadata.uid === uid) return seen;
+    const object = (await this.get(id, {})).value as KubeObject;
+    if (uid !== undefined && object.metadata.uid !== uid) throw notFound(id);
+    return object;
+  }
+
   /** Returns one page. Errors: `GONE` for an expired snapshot, `TIMEOUT` for a resource version in the future. */
   async list(
     kind: Kind,

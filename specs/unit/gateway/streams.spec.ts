@@ -264,6 +264,46 @@ test('forwards many concurrent connections, and a refused one gets an error with
   connection.close();
 });
 
+test('the connections of a session do not reach a pod that has replaced its own', async () => {
+  const own = await startStreamGateway();
+  const echo = async (connection, id) => {
+    const [error, data] = pairOf('80', id).map((headers) => connection.open(headers));
+    await data.write(Buffer.from('hello'));
+    await data.end();
+    return [await textOf(data), await textOf(error)];
+  };
+  try {
+    const before = await spdy(own, 'portforward', 'portforward.k8s.io');
+    expect(await echo(before, '0')).toEqual(['hello', '']);
+    await own.cluster.delete('pods', 'web', { gracePeriodSeconds: 0 });
+    await until('the pod is gone', async () => (await own.request('GET', POD)).status === 404 || undefined);
+    const spec = { containers: [{ name: 'main', image: 'web' }] };
+    await own.cluster.create({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec });
+    await own.cluster.pod('web').until(({ status }) => status?.phase === 'Running');
+    expect(await echo(before, '1')).toEqual(['', 'pods "web" not found']);
+    expect(await echo(await spdy(own, 'portforward', 'portforward.k8s.io'), '0')).toEqual(['hello', '']);
+  } finally {
+    await own.close();
+  }
+});
+
+test('a connection opens with the first stream of its pair, and closes if that is reset', async () => {
+  const open = jest.spyOn(PodStreams.prototype, 'open');
+  const connection = await spdy(gateway, 'portforward', 'portforward.k8s.io');
+  const error = connection.open(pairOf('80', '0')[0]);
+  const stream = await until('the connection has opened', () => open.mock.results[0]?.value);
+  open.mockRestore();
+  const otherPort = connection.open(pairOf('8080', '0')[1]);
+  expect([await textOf(otherPort), otherPort.signal.aborted, stream.signal.aborted]).toEqual([
+    '',
+    true,
+    false,
+  ]);
+  error.reset();
+  await stream.done;
+  connection.close();
+});
+
 /** Builds a client WebSocket frame with an all-zero mask. */
 const message = (bytes: Buffer) => Buffer.concat([Buffer.of(0x82, 0x80 | bytes.length, 0, 0, 0, 0), bytes]);
 
