@@ -156,7 +156,9 @@ const status: Step = async (session, client, path, options) => {
     session.io.signal.removeEventListener('abort', end);
   }
   if (session.io.signal.aborted) throw session.interrupted();
-  throw new UsageError('timed out waiting for the condition');
+  const { causeText } = await import('../../client/causes.ts');
+  const cause = await causeText(client, await client.get(options.plural, path));
+  throw new UsageError(`timed out waiting for the condition${cause}`);
 };
 
 const history: Step = async (session, client, path, options) => {

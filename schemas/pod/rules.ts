@@ -12,6 +12,7 @@ import { checkPlacement } from './placement-rules.ts';
 import type { PodSpec } from './pod-spec.ts';
 import { checkPodLevelResources } from './resource-rules.ts';
 import { checkPodSecurity } from './security-rules.ts';
+import { SUBSCRIBED } from './subscribed-gate.ts';
 import { checkVolumes } from './volume-rules.ts';
 import { warnAboutPod } from './warnings.ts';
 
@@ -52,6 +53,8 @@ function checkSpec(pod: Pod, findings: Findings): void {
   spec.readinessGates?.forEach(({ conditionType }, i) => {
     const path = `spec.readinessGates[${i}].conditionType`;
     if (conditionType !== '') findings.invalidEach(path, conditionType, qualifiedNameErrors(conditionType));
+    if (conditionType.startsWith('nats.troupe.dev/') && conditionType !== SUBSCRIBED)
+      findings.invalid(path, conditionType, `unknown gate: use ${SUBSCRIBED}`);
   });
 }
 

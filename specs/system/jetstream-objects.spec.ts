@@ -153,10 +153,10 @@ describe.each([
     await failOften();
     expect(await conditions()).toBe('Ready=True');
     await failOften();
-    expect(await conditions()).toBe('Ready=True,NotAcknowledged=True');
+    expect(await conditions()).toBe('Ready=True,NothingAcknowledged=True');
     const { causes } = await explain(cluster, await cluster.get('natsconsumer', 'orders'));
     expect(causes).toMatchObject([{ message: expect.stringContaining('no worker acknowledges one') }]);
-    await until('the Event', async () => (await eventMessages(cluster, 'NotAcknowledged')).length === 1);
+    await until('the Event', async () => (await eventMessages(cluster, 'NothingAcknowledged')).length === 1);
     for (let round = 0; round < 3; round += 1) {
       await nats.request('orders', 'good', options);
       const [bad, good] = [await next(), await next()];

@@ -16,7 +16,7 @@ import {
   CONSUMER_PAUSED,
   DATA_LOST,
   MAX_DELIVERIES,
-  NOT_ACKNOWLEDGED,
+  NOTHING_ACKNOWLEDGED,
 } from '../../../schemas/jetstream/conditions.ts';
 import type { Config } from '../../../schemas/jetstream/config.ts';
 import type { JetStreamObject } from '../../../schemas/jetstream/kinds.ts';
@@ -266,7 +266,7 @@ class Session {
       ...(this.exhausted > 0 ? halt(MAX_DELIVERIES, exhaustedMessage(what, this.exhausted)) : []),
       ...(isFailing(consumer, this.unacknowledged, nowMs)
         ? halt(
-            NOT_ACKNOWLEDGED,
+            NOTHING_ACKNOWLEDGED,
             `${what} delivers its messages again and again, and no worker acknowledges one`,
           )
         : []),

@@ -125,6 +125,7 @@ test.each<Row>([
     'spec.securityContext.fsGroup: Invalid value: -1: must be between 0 and 2147483647, inclusive',
   ],
   [{ readinessGates: [{}] }, 'spec.readinessGates[0].conditionType: Required value'],
+  [{ readinessGates: [{ conditionType: 'nats.troupe.dev/subscribe' }] }, /use nats.troupe.dev\/subscribed$/],
 ])("validates the pod spec with Kubernetes' message (%#)", check(validationError));
 
 test.each<Row>([

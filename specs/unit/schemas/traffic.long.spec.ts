@@ -1,6 +1,7 @@
 // The NATS traffic of pods, scripted on simulated nodes: what `troupe top` shows, and what `troupe why`, a failed wait
 // and the dashboard conclude.
 import { type Cluster, startCluster } from 'troupe';
+import { command as rollout } from '../../../cli/commands/rollout.ts';
 import { command as top } from '../../../cli/commands/top.ts';
 import { command as why } from '../../../cli/commands/why.ts';
 import { withPrintableOutput } from '../../../cli/print/printable.ts';
@@ -38,12 +39,23 @@ function workload(name: string, annotations: object, spec: object = {}, replicas
   ];
 }
 
-async function run(command: typeof top | typeof why, args: string[], options = {}): Promise<string> {
+async function run(
+  command: typeof top | typeof why | typeof rollout,
+  args: string[],
+  options = {},
+): Promise<string> {
   let text = '';
   const stdout = { write: (part: string) => (text += part) };
-  const io = withPrintableOutput({ stdout, stderr: stdout } as any);
+  const io = withPrintableOutput({ stdout, stderr: stdout, signal: new AbortController().signal } as any);
   await command.run(
-    { client: async () => cluster, namespace: 'default', globals: {}, io } as any,
+    {
+      client: async () => cluster,
+      namespace: 'default',
+      globals: {},
+      io,
+      clock: cluster.clock,
+      print() {},
+    } as any,
     args,
     options,
   );
@@ -284,4 +296,5 @@ test.each([
   };
   expect(await until('why names the gate', explained)).toContain(text);
   expect((await cluster.resource('deployments').get(name)).status?.readyReplicas ?? 0).toBe(0);
+  expect(await run(rollout, ['status', `deployment/${name}`], { timeout: '50ms' })).toContain(text);
 });

@@ -41,7 +41,10 @@ export function subscribedGateOf(worker: GatedPod): ConditionValue | undefined {
   const account = `ServiceAccount "${pod.spec!.serviceAccountName || 'default'}"`;
   const closed = (reason: string, message: string) => ({ status: 'False', reason, message }) as const;
   if (annotations[HAS_NATS_IDENTITY] === undefined)
-    return closed('NoNatsIdentity', `${account} declared no NATS identity when the pod started`);
+    return closed(
+      'NoNatsIdentity',
+      `${account} declared no NATS identity when the pod started: annotate it, and replace the pod`,
+    );
   if (isExempt(annotations))
     return closed(
       'NotIsolated',
