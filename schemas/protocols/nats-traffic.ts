@@ -38,9 +38,9 @@ export type WorkCounts = RequestCounts & DeliveryCounts;
 /** Counts that only rise, and their part of the last {@link RECENT_MS}. */
 export type Counted<Counts> = Counts & {
   readonly recent: Counts;
-  /** The last reply without an error, or the last ack. */
+  /** The last ack, or the last reply without an error or with a code from 400 to 499. */
   readonly succeededAt?: number;
-  /** The last error reply, unanswered request, redelivery, nak or term. */
+  /** The last other error reply, unanswered request, redelivery, nak or term. */
   readonly failedAt?: number;
 };
 
@@ -60,7 +60,7 @@ export type ConsumerTraffic = Counted<DeliveryCounts> & {
 };
 
 export interface TrafficRefusal {
-  /** The server refuses `publish` and `subscribe`. The proxy refuses a `reply` or `deliver` subject, and a `header`. */
+  /** `reply` and `deliver` are subjects that a message names. */
   readonly operation: 'publish' | 'subscribe' | 'reply' | 'deliver' | 'header';
   /** For `header`, the header's name. */
   readonly subject: string;

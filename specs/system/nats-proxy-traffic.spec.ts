@@ -72,6 +72,23 @@ describe('a reply subject', () => {
     );
   });
 
+  test('of a caller takes no message from a pod that sends it before the proxy has read the request', async () => {
+    const creds = await nats.substituteFor(await nats.credsOf({ subscribe: ['ask'] }, undefined, true));
+    const [listener, sender] = [await nats.viaProxy(creds), await nats.viaProxy(creds)];
+    const requests = listener.subscribe('ask');
+    const seen: string[] = [];
+    owner.subscribe('payments.new', { callback: (_, one) => void seen.push(one.string()) });
+    await Promise.all([listener.flush(), owner.flush()]);
+    owner.publish('ask', '', { reply: 'payments.new' });
+    await firstOf(requests);
+    sender.subscribe('_INBOX.pod.self');
+    sender.publish('_INBOX.pod.self', '', { reply: 'payments.new' });
+    sender.publish('payments.new', 'forged');
+    await sender.flush();
+    await owner.flush();
+    expect([seen, refusals()]).toEqual([[], ['publish payments.new']]);
+  });
+
   test("of a pull is in the inbox, or a pod could repeat another publisher's message", async () => {
     await createOrders();
     await owner.request('orders.paid', '', WAIT);
@@ -112,6 +129,27 @@ describe('a reply subject', () => {
     expect(refusals()).toEqual(['reply $KV.vault.key', 'reply answers', 'deliver answers']);
     expect(traffic()).toMatchObject({ requests: 2, replies: 1, errors: 0 });
   });
+});
+
+test('a grant that ends with * allows no subscription that ends with >, although the server does', async () => {
+  const grant = { subscribe: ['orders.*', 'mine.>'], advisories: ['ORDERS'] };
+  const advisories = '$JS.EVENT.ADVISORY.CONSUMER.CREATED.ORDERS.>';
+  const receivedBy = async (client: NatsConnection) => {
+    const seen: string[] = [];
+    for (const subject of ['orders.>', 'mine.>', advisories])
+      client.subscribe(subject, {
+        queue: 'q',
+        callback: (error, one) => void seen.push(error?.name ?? one.subject),
+      });
+    await client.flush();
+    for (const subject of ['orders.cards.4711', 'mine.a.b']) owner.publish(subject);
+    await until('the last message has arrived', () => seen.includes('mine.a.b') || undefined);
+    await client.close();
+    return seen;
+  };
+  expect(await receivedBy(await nats.isolated(grant))).toEqual(['PermissionViolationError', 'mine.a.b']);
+  expect(traffic().refusals).toMatchObject([{ operation: 'subscribe', subject: 'orders.>' }]);
+  expect(await receivedBy(await nats.direct(grant))).toEqual(['orders.cards.4711', 'mine.a.b']);
 });
 
 test("counts a micro service's requests for its subscription, and discovery not for the pod", async () => {
@@ -160,6 +198,7 @@ test("records the server's refusals until the pod has connected again, and repor
     changes.push(traffic().subscriptions.flatMap(({ subject, isOpen }) => (isOpen ? subject : [])));
   const pod = await nats.isolated({ subscribe: ['rate'] });
   for (const subject of ['rate', 'rätes"']) pod.subscribe(subject, { queue: 'q', callback() {} });
+  await pod.flush();
   for (let sent = 0; sent < 2; sent += 1) pod.publish('audit');
   await pod.flush();
   expect(traffic().refusals).toMatchObject([

@@ -20,6 +20,9 @@ interface Waiting {
   last: Waiting | undefined;
 }
 
+/** A reply with a code from 400 to 499 is an error, but shows that the service works. */
+export type Outcome = 'success' | 'callerError' | 'failure';
+
 const costOf = (reply: string) => reply.length + ENTRY_BYTES;
 
 export class Requests implements Callers {
@@ -43,7 +46,7 @@ export class Requests implements Callers {
   }
 
   /** Counts the reply to the oldest request that waits on this subject, if there is one. */
-  answer(reply: string, isError: boolean, now: Moment): void {
+  answer(reply: string, outcome: Outcome, now: Moment): void {
     const first = this.waiting.get(reply);
     if (!first) return;
     const { next } = first;
@@ -52,7 +55,8 @@ export class Requests implements Callers {
     for (const one of isTwice ? [first, next] : [first]) {
       this.remove(reply, one);
       one.tally.addReply(now.monotonicMs - one.sinceMs, now);
-      if (isError) one.tally.addFailure(SLOT.errors, now);
+      if (outcome === 'callerError') one.tally.add(SLOT.errors, now);
+      if (outcome === 'failure') one.tally.addFailure(SLOT.errors, now);
       else one.tally.succeed(now);
     }
   }

@@ -23,7 +23,7 @@ const PULLS = /^\$JS\.(ACK|([^.]+\.)?API\.(CONSUMER\.MSG\.NEXT|DIRECT\.GET))\./;
 const RESERVED = /^(\$|troupe\.)/;
 const NOT_LITERAL = /[ \t\r\n]|(^|\.)[*>]?(\.|$)/;
 
-/** A credential's permissions, as the server applies them to a literal subject. */
+/** A credential's permissions. */
 export interface Grant {
   /** The inbox prefix, with its dot. */
   readonly inbox: string;
@@ -42,13 +42,14 @@ export interface Callers {
 }
 
 export interface Refusal extends Pick<TrafficRefusal, 'operation' | 'subject'> {
-  readonly reason: string;
+  /** Absent for a subject outside the grant, whose error is the same as the server's. */
+  readonly reason?: string;
 }
 
 /** Matches the subjects that these permissions allow. NATS allows everything if there are none. */
 export function patternOf(allowed: readonly string[] = []): RegExp {
   const token = (text: string) =>
-    text === '>' ? '[^]+' : text === '*' ? '[^.]+' : text.replace(/\W/g, '\\$&');
+    text === '>' ? '[^]+' : text === '*' ? '(?!>$)[^.]+' : text.replace(/\W/g, '\\$&');
   const subjects = allowed.map((subject) => bytesOf(subject).split('.').map(token).join('\\.'));
   return new RegExp(subjects.length > 0 ? `^(?:${subjects.join('|')})$` : '');
 }
@@ -59,13 +60,12 @@ const bytesOf = (text: string) => Buffer.from(text).toString('latin1');
 export const readsBody = (subject: string): boolean => CREATES_CONSUMER.test(subject);
 
 /** The server lets a pod reply to any request that it has received, which the proxy limits to inboxes. */
-export const mayAnswer = (subject: string, grant: Grant): boolean =>
-  isInbox(subject) || grant.publish.test(subject);
+const mayAnswer = (subject: string, grant: Grant): boolean => isInbox(subject) || grant.publish.test(subject);
 
-/** Without this, a caller could have the pod's reply stored in any stream or bucket. */
-export function subjectRefusal(subject: string, grant: Grant): Refusal | undefined {
-  if (mayAnswer(subject.replace(DOMAIN, '$JS.API.').replace('$JS.API.$KV.', '$KV.'), grant)) return undefined;
-  return { operation: 'publish', subject, reason: 'the subject must be in nats.troupe.dev/publish' };
+/** The server takes a subscription's `>` as one token, so it allows `orders.>` to a user who has `orders.*`. */
+export function isWiderThanGrant(subject: string, { subscribe, isInboxOnly }: Grant): boolean {
+  // An advisory has no further tokens.
+  return !isInboxOnly && subject.endsWith('.>') && !subject.startsWith('$JS.') && !subscribe.test(subject);
 }
 
 /** Says why the message is refused, if it is. */
@@ -77,10 +77,22 @@ export function refusalOf(
   callers: Callers,
 ): Refusal | undefined {
   return (
+    subjectRefusal(subject, grant) ??
     (reply === undefined ? undefined : replyRefusal(subject, reply, grant, callers)) ??
     (message.headerBytes === 0 ? undefined : headerRefusal(subject, message.headers())) ??
     (readsBody(subject) ? deliverRefusal(message.body().toString(), grant, callers) : undefined)
   );
+}
+
+/**
+ * Without this, a caller could have the pod's reply stored in any stream or bucket. It applies to every message, because
+ * the server allows a reply as soon as it has queued the request, which can be before the proxy has read it.
+ */
+function subjectRefusal(subject: string, grant: Grant): Refusal | undefined {
+  if (grant.isInboxOnly || mayAnswer(subject, grant)) return undefined;
+  if (grant.publish.test(subject.replace(DOMAIN, '$JS.API.').replace('$JS.API.$KV.', '$KV.')))
+    return undefined;
+  return { operation: 'publish', subject };
 }
 
 /**

@@ -1,9 +1,9 @@
 // Checks and counts the operations of one connection, after the pod has logged in. It does no I/O.
-import { isInbox } from '../../../messaging/inboxes.ts';
 import { ackAddressOf } from '../../../messaging/nats/frames.ts';
 import { type Operation, ProtocolError, wrongArguments } from '../../../messaging/nats/scanner.ts';
 import type { Interest, Link, Loss, PodRecord } from './pod-record.ts';
-import { type Grant, mayAnswer, readsBody, refusalOf, subjectRefusal } from './rules.ts';
+import type { Outcome } from './requests.ts';
+import { type Grant, isWiderThanGrant, readsBody, refusalOf } from './rules.ts';
 import { type Moment, moment, SLOT } from './tally.ts';
 
 /** For all connections of a pod. The messages of further subscriptions count only for the pod. */
@@ -13,6 +13,7 @@ const SUBSCRIPTION_BYTES = 128;
 const ACK_BYTES = 5;
 const PULL = /^\$JS\.(?:[^.]+\.)?(API\.CONSUMER\.MSG\.NEXT\.([^.]+)\.([^.]+))$/;
 const SERVICE_ERROR = /\r\nNats-Service-Error(-Code)?:/i;
+const CALLER_ERROR = /\r\nNats-Service-Error-Code:[ \t]*4\d\d\b/i;
 const QUOTED = String.raw`"((?:[^"\\]|\\.)*)"`;
 /** The server's errors that leave the connection open (server/client.go). */
 const VIOLATION = new RegExp(
@@ -40,8 +41,6 @@ export class Session {
   /** By their IDs, without those in the pod's inbox. */
   private readonly subscriptions = new Map<string, Subscription>();
   private isAccepted = false;
-  /** Whether a caller has named a reply subject that is neither granted nor an inbox, which the server allows. */
-  private hasForeignCaller = false;
   private now: Moment = moment();
   /** Of the message that `needs` has seen last. */
   private subject = '';
@@ -72,7 +71,7 @@ export class Session {
       case 'HPUB':
         return this.publish(operation);
       case 'SUB':
-        return void this.subscribe(operation);
+        return this.subscribe(operation);
       case 'UNSUB':
         return void this.unsubscribe(operation);
       case 'PING':
@@ -104,21 +103,17 @@ export class Session {
     const { subject, grant, now } = this;
     const { requests } = this.record;
     const reply = message.reply();
-    const refusal =
-      (this.hasForeignCaller ? subjectRefusal(subject, grant) : undefined) ??
-      refusalOf(message, subject, reply, grant, requests);
+    const refusal = refusalOf(message, subject, reply, grant, requests);
     if (refusal) {
       this.record.refuse(this.link, refusal.operation, refusal.subject, now);
       // With the server's own words, a client fails the request and keeps its connection.
-      return `Permissions Violation for Publish to "${subject}": ${refusal.reason}`;
+      return `Permissions Violation for Publish to "${subject}"${refusal.reason ? `: ${refusal.reason}` : ''}`;
     }
-    // What the server will refuse is neither a reply nor an acknowledgement.
     if (subject.startsWith('$JS.')) this.countJetStream(message);
-    else if (requests.isWaiting(subject) && mayAnswer(subject, grant))
-      requests.answer(subject, message.headerBytes > 0 && SERVICE_ERROR.test(message.headers()), now);
+    else if (requests.isWaiting(subject)) requests.answer(subject, outcomeOf(message), now);
     // A router has done its part once it has passed the request on.
     if (reply !== undefined && requests.isWaiting(reply) && !this.isOwn(reply) && grant.publish.test(subject))
-      requests.answer(reply, false, now);
+      requests.answer(reply, 'success', now);
     return undefined;
   }
 
@@ -145,9 +140,8 @@ export class Session {
     const subscription = this.subscriptions.get(id);
     if (subscription && ++subscription.received >= subscription.max) this.remove(id);
     const reply = message.reply();
-    const isOutside = reply !== undefined && !this.grant.isInboxOnly && !this.grant.publish.test(reply);
-    if (isOutside && !isInbox(reply)) this.hasForeignCaller = true;
     if (reply?.startsWith('$JS.')) return void this.countDelivery(reply);
+    const isOutside = reply !== undefined && !this.grant.isInboxOnly && !this.grant.publish.test(reply);
     if (isOutside) record.requests.lend(reply, now);
     const tally = subscription?.interest.tally ?? (this.isOwn(message.field(1)) ? undefined : record.total);
     if (!tally) return;
@@ -164,16 +158,23 @@ export class Session {
     if (address.deliveries > 1) tally.addFailure(SLOT.redeliveries, this.now);
   }
 
-  private subscribe(operation: Operation): void {
-    const { record } = this;
+  private subscribe(operation: Operation): string | undefined {
     const { fields } = operation;
     if (fields !== 3 && fields !== 4) throw wrongArguments('SUB');
     const subject = operation.field(1);
-    const id = operation.field(fields - 1);
+    const queue = fields === 4 ? operation.field(2) : undefined;
+    if (!isWiderThanGrant(subject, this.grant))
+      return void this.add(operation.field(fields - 1), subject, queue);
+    this.record.refuse(this.link, 'subscribe', subject, this.now);
+    return `Permissions Violation for Subscription to "${subject}"${queue ? ` using queue "${queue}"` : ''}`;
+  }
+
+  private add(id: string, subject: string, queue: string | undefined): void {
+    const { record } = this;
     // The server ignores an ID that is in use.
     if (this.isOwn(subject) || this.subscriptions.has(id)) return;
     if (record.subscriptionBytes + id.length + SUBSCRIPTION_BYTES > MAX_SUBSCRIPTION_BYTES) return;
-    const interest = record.interestIn(subject, fields === 4 ? operation.field(2) : undefined);
+    const interest = record.interestIn(subject, queue);
     // It must not look open until the server's refusal arrives.
     if (!interest || !this.grant.subscribe.test(subject)) return;
     record.subscriptionBytes += id.length + SUBSCRIPTION_BYTES;
@@ -216,6 +217,12 @@ export class Session {
   private isOwn(subject: string): boolean {
     return subject.startsWith(this.grant.inbox);
   }
+}
+
+function outcomeOf(reply: Operation): Outcome {
+  const headers = reply.headerBytes > 0 ? reply.headers() : '';
+  if (!SERVICE_ERROR.test(headers)) return 'success';
+  return CALLER_ERROR.test(headers) ? 'callerError' : 'failure';
 }
 
 const unquoted = (text: string) => text.replace(/\\(["\\])/g, '$1');

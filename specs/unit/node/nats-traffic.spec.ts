@@ -28,6 +28,7 @@ function connectionOf(record = new PodRecord(() => {})) {
       visit: (operation) => refusals.push(visit(operation) ?? '') > 0,
       write() {},
     });
+    scanner.maxPayloadBytes = 1_000;
     session.tick();
     scanner.scan(Buffer.from(text));
     return refusals.filter(Boolean);
@@ -67,6 +68,21 @@ test('a request is unanswered after 30 s, also if the server refuses its reply, 
   expect(record.read().recent).toMatchObject({ requests: 0, unanswered: 2 });
   advance(30_000);
   expect(record.read()).toMatchObject({ requests: 2, unanswered: 2, recent: { unanswered: 0 } });
+});
+
+test.each([
+  ['Nats-Service-Error: no such item\r\nNats-Service-Error-Code: 404', 'succeededAt'],
+  ['Nats-Service-Error: 404\r\nNats-Service-Error-Code: 500', 'failedAt'],
+  ['Nats-Service-Error-Code: 4000', 'failedAt'],
+  ['Nats-Service-Error: no', 'failedAt'],
+])('a reply with %j is an error, and sets %s', (lines, time) => {
+  const { record, send, receive } = connectionOf();
+  const headers = `NATS/1.0\r\n${lines}\r\n\r\n`;
+  send('SUB a 1\r\n');
+  receive(request('_INBOX.x'));
+  send(`HPUB _INBOX.x ${headers.length} ${headers.length}\r\n${headers}\r\n`);
+  const times = { succeededAt: undefined, failedAt: undefined, [time]: Date.now() };
+  expect(record.read().subscriptions).toMatchObject([{ errors: 1, ...times }]);
 });
 
 test('one reply answers a request that has reached two subscriptions', () => {
