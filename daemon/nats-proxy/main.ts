@@ -28,7 +28,7 @@ const calls: ProxyCalls = {
 };
 
 proxy.onSubscribed = (uid) => {
-  // An agent that does not read must not fill this process' memory. It also reads the counts periodically.
+  // An agent that does not read must not fill this process' memory. While a gate is closed, it also polls.
   for (const agent of agents) if (!agent.writableNeedDrain) agent.write(`!${uid}\n`);
 };
 

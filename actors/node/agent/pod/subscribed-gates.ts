@@ -21,6 +21,8 @@ interface GatedPod {
 }
 
 const RETRY_MS = 1_000;
+/** The proxy drops its notices while the agent is behind with reading, or is not running. */
+const REPEAT_MS = 5_000;
 
 /** Identifies the current runs of the pod's containers. Undefined unless all of them are running. */
 function runsOf(worker: GatedPod): string | undefined {
@@ -61,14 +63,17 @@ export class SubscribedGates {
   private readonly closed = new Map<GatedPod, string>();
   private isReading = false;
   private isOutdated = false;
-  private retry: Timer | undefined;
+  private next: Timer | undefined;
 
   constructor(node: NodeScope) {
     this.node = node;
     const unsubscribe = node.natsIdentities?.relay.onSubscribed?.((uid) => {
       if ([...this.closed.keys()].some((worker) => worker.uid === uid)) void this.check();
     });
-    if (unsubscribe) node.signal.addEventListener('abort', unsubscribe);
+    node.signal.addEventListener('abort', () => {
+      unsubscribe?.();
+      this.next?.cancel();
+    });
   }
 
   /** Call after each change of a pod. */
@@ -88,7 +93,8 @@ export class SubscribedGates {
     this.isOutdated = true;
     if (this.isReading) return;
     this.isReading = true;
-    this.retry?.cancel();
+    this.next?.cancel();
+    let delayMs = REPEAT_MS;
     try {
       while (this.isOutdated && this.closed.size > 0 && !signal.aborted) {
         this.isOutdated = false;
@@ -96,10 +102,10 @@ export class SubscribedGates {
       }
     } catch (error) {
       trace.log('warn', "failed to read pods' NATS subscriptions", { error: String(error) });
-      if (!signal.aborted) this.retry = clock.after(RETRY_MS, () => void this.check());
-    } finally {
-      this.isReading = false;
+      delayMs = RETRY_MS;
     }
+    this.isReading = false;
+    if (this.closed.size > 0 && !signal.aborted) this.next = clock.after(delayMs, () => void this.check());
   }
 
   private async openSubscribed(): Promise<void> {

@@ -78,6 +78,13 @@ test('it stays open through a reconnect and a restart of the agent, and closes w
   expect(await count(SERVING)).toBe('True');
 });
 
+test('the gate opens although the notice of the proxy was lost', async () => {
+  const { gate, clock, natsRelay } = await gated();
+  natsRelay.traffic.mockResolvedValue(new Map([['uid-web', podTraffic(SERVING)]]));
+  await clock.advance(5_100);
+  expect(gate()).toBe('True');
+});
+
 test('a failed reading is repeated', async () => {
   const { count, gate, clock, natsRelay } = await gated();
   natsRelay.traffic.mockRejectedValueOnce(new Error('the proxy does not run'));
