@@ -127,7 +127,12 @@ export function refusalText(
     ? `add ${quoted(needed.value)} to the annotation ${GRANT_ANNOTATIONS[needed.part]} of ServiceAccount "${account}"`
     : otherAdvice(subject, account);
   if (operation === 'publish') return `it may not publish to ${shown}: ${advice}`;
-  if (operation !== 'subscribe') return `it may not use ${shown} as a ${operation} subject: ${advice}`;
+  if (operation !== 'subscribe') {
+    // No grant allows a subject of JetStream or of a Service here, nor any reply subject of a pull.
+    const helps = needed?.part === 'publish' && !allows(grant, 'publish', subject);
+    const inbox = "name a subject that starts with the pod's NATS_INBOX_PREFIX";
+    return `it may not use ${shown} as a ${operation} subject: ${helps ? advice : inbox}`;
+  }
   return allows(grant, operation, subject)
     ? `it may subscribe to ${shown} now, but has not tried again: restart the pod`
     : `it may not subscribe to ${shown}: ${advice}`;

@@ -129,6 +129,10 @@ test.each<[string, Script]>([
     (now) => refused('reply', 'ledger', now),
   ],
   [
+    '"audit.pulled" as a reply subject: name a subject that starts with the pod\'s NATS_INBOX_PREFIX',
+    (now) => refused('reply', 'audit.pulled', now),
+  ],
+  [
     'name what it uses in the annotation nats.troupe.dev/streams',
     (now) => refused('publish', '$JS.API.INFO', now),
   ],
