@@ -85,7 +85,7 @@ export function refusalOf(
 }
 
 /**
- * Without this, a caller could have the pod's reply stored in any stream or bucket. It applies to every message, because
+ * Without this, a caller could have the pod's reply stored in any stream or bucket. It applies to every message:
  * the server allows a reply as soon as it has queued the request, which can be before the proxy has read it.
  */
 function subjectRefusal(subject: string, grant: Grant): Refusal | undefined {
