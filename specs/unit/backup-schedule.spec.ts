@@ -263,11 +263,12 @@ describe('the default schedule', () => {
   test('doctor does not claim it for a running supervisor that takes no such backups', async () => {
     writePlan(paths, unscheduled);
     const main = join(paths.directory, 'main.js');
-    fs.writeFileSync(main, 'process.stdin.resume()');
+    fs.writeFileSync(main, 'console.log(); process.stdin.resume()');
     const args = [main, 'up', '--directory', paths.directory, '--supervise'];
     const supervisor = childProcess.spawn(process.execPath, args);
     try {
-      await once(supervisor, 'spawn');
+      // At the event `spawn`, the kernel may not show its command line yet.
+      await once(supervisor.stdout, 'data');
       const checks = () => backupChecks(paths.directory, Date.now());
       expect(await checks()).toMatchObject([
         { verdict: 'warning', found: expect.stringMatching(/^none are taken.*earlier release/) },
