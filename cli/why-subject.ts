@@ -57,11 +57,13 @@ export function formatSubject(
   const headline =
     count > 1 ? `${count} pods${where} serve` : `${count === 1 ? '1 pod' : 'No pod'}${where} serves`;
   const rows = servers.map((one) => [one.namespace, one.pod, one.subject, one.queue ?? '-'].map(oneLine));
-  const isUnknown = count + streams.length + problems.length === 0;
+  const isUnknown = count + (streams?.length ?? 0) + problems.length === 0;
   return [
     `${oneLine(`${headline} ${quoted(subject)}.`)}\n`,
     count > 0 ? alignRows([['NAMESPACE', 'POD', 'SUBSCRIPTION', 'QUEUE'], ...rows]) : '',
-    ...streams.map((stream) => `NatsStream ${stream} stores it.\n`),
+    ...(streams?.map((stream) => `NatsStream ${stream} stores it.\n`) ?? [
+      'A stream may store it: you may not list NatsStreams.\n',
+    ]),
     ...problems.map(formatCauses),
     isUnknown
       ? `No ServiceAccount${where} allows it in the annotation ${GRANT_ANNOTATIONS.subscribe}.\n`

@@ -2,7 +2,7 @@
 import { declaredGrant, GRANT_ANNOTATIONS } from '../access/nats-grant.ts';
 import { microServiceOf } from '../autoscaler/micro-service.ts';
 import type { HorizontalPodAutoscaler } from '../autoscaler/spec.ts';
-import type { NatsStream } from '../jetstream/kinds.ts';
+import type { NatsConsumer, NatsStream } from '../jetstream/kinds.ts';
 import type { KubeObject } from '../object.ts';
 import type { Pod } from '../pod/kind.ts';
 import { isTerminalPhase } from '../pod/phase.ts';
@@ -10,7 +10,7 @@ import { subjectsOverlap } from '../subject-overlap.ts';
 import type { PodTemplate } from '../workload/pod-template.ts';
 import { type Cause, type ClusterObjects, failure, type Problem } from './cause.ts';
 import { diagnose } from './diagnose.ts';
-import { accountOf, quoted, readingOf, refusalText } from './traffic.ts';
+import { accountOf, quoted, readingOf, refusalProblem, refusalText } from './traffic.ts';
 
 export interface SubjectServer {
   readonly namespace: string;
@@ -22,9 +22,9 @@ export interface SubjectServer {
 
 export interface SubjectDiagnosis {
   readonly servers: SubjectServer[];
-  /** The NatsStreams that store the subject, as `NAMESPACE/NAME`. */
-  readonly streams: string[];
-  /** Chains of causes: the problems of the servers, or without any, why others do not serve it. */
+  /** The NatsStreams that store the subject, as `NAMESPACE/NAME`. Undefined if that is unknown. */
+  readonly streams: string[] | undefined;
+  /** Chains of causes: of the servers, or of those who should be, and of consumers and refused publishers. */
   readonly problems: Cause[][];
 }
 
@@ -51,9 +51,13 @@ export function diagnoseSubject(
       ...(queue !== undefined && { queue }),
     })),
   );
-  const streams = all<NatsStream>('NatsStream')
-    .filter(({ spec }) => spec?.subjects?.some((one) => subjectsOverlap(one, subject)))
-    .map(({ metadata }) => `${metadata.namespace}/${metadata.name}`);
+  const storing = all<NatsStream>('NatsStream').filter(({ spec }) =>
+    spec?.subjects?.some((one) => subjectsOverlap(one, subject)),
+  );
+  const isKnown = storing.length > 0 || namespaces.every((one) => objects.list('NatsStream', one));
+  const streams = storing.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`);
+  const names = storing.map(({ metadata, spec }) => spec?.name ?? metadata.name);
+  const consumers = names.length > 0 ? all<NatsConsumer>('NatsConsumer') : [];
   const problems =
     serving.length > 0
       ? serving.map((pod) => diagnose(pod, objects))
@@ -61,11 +65,27 @@ export function diagnoseSubject(
           ...pods.map((pod) => whyNotPod(pod, subject, objects)),
           ...all('ServiceAccount').flatMap((account) => whyNoPods(account, subject, pods, objects)),
         ];
-  return { servers, streams, problems: problems.filter((chain) => chain.length > 0) };
+  for (const consumer of consumers)
+    if (names.includes(consumer.spec?.stream_name ?? '')) problems.push(diagnose(consumer, objects));
+  for (const pod of pods) if (!serving.includes(pod)) problems.push(refusedPublisher(pod, subject, objects));
+  return {
+    servers,
+    streams: isKnown ? streams : undefined,
+    problems: problems.filter((chain) => chain.length > 0),
+  };
 }
 
 function causeOf({ kind, metadata: { namespace, name } }: KubeObject, problem: Problem): Cause[] {
   return [{ kind, namespace, name, ...problem }];
+}
+
+function refusedPublisher(pod: Pod, subject: string, objects: ClusterObjects): Cause[] {
+  const problem = refusalProblem(
+    pod,
+    objects,
+    (one) => one.operation === 'publish' && subjectsOverlap(one.subject, subject),
+  );
+  return problem ? causeOf(pod, problem) : [];
 }
 
 /** Empty if nothing relates the pod to the subject. */

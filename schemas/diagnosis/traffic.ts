@@ -91,11 +91,17 @@ export function accountOf({ metadata, spec }: Pod, objects: ClusterObjects) {
 }
 
 /** The newest refusal that still holds. */
-export function refusalProblem(pod: Pod, objects: ClusterObjects): Problem | undefined {
+export function refusalProblem(
+  pod: Pod,
+  objects: ClusterObjects,
+  isWanted = (_: TrafficRefusal) => true,
+): Problem | undefined {
   const reading = readingOf(pod, objects);
   if (!reading?.traffic.refusals.length) return undefined;
   const { name, grant } = accountOf(pod, objects);
-  const refusal = reading.traffic.refusals.findLast((one) => stillHolds(one, pod, reading, grant));
+  const refusal = reading.traffic.refusals.findLast(
+    (one) => isWanted(one) && stillHolds(one, pod, reading, grant),
+  );
   return refusal && failure('SubjectRefused', refusalText(refusal, name, grant));
 }
 
@@ -108,7 +114,8 @@ function stillHolds(
   if (operation === 'subscribe') {
     if (traffic.subscriptions.some((one) => one.isOpen && one.subject === subject)) return false;
     // nats.js forgets a refused subscription, and does not repeat it on its next connection.
-    return isCurrent || (at >= lastStartOf(pod) && !isSubscribed(traffic));
+    const isMissed = at >= lastStartOf(pod) && !isSubscribed(traffic) && !subject.startsWith('_INBOX');
+    return isCurrent || isMissed;
   }
   if (!isCurrent || (operation === 'publish' && allows(grant, operation, subject))) return false;
   // A program that is not ready may still wait for what was refused.

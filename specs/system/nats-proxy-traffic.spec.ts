@@ -220,6 +220,16 @@ test("records the server's refusals until the pod has connected again, and repor
   });
 });
 
+test('a refused subscription ends with its connection, if the pod stays connected', async () => {
+  const creds = await nats.substituteFor(await nats.credsOf({ publish: ['a'] }));
+  const [, command] = [await nats.viaProxy(creds), await nats.viaProxy(creds)];
+  command.subscribe('_INBOX.wrong', { callback() {} });
+  await command.flush();
+  expect(traffic().refusals).toMatchObject([{ isCurrent: true }]);
+  await command.close();
+  expect((await untilTraffic((one) => one.connections === 1)).refusals).toMatchObject([{ isCurrent: false }]);
+});
+
 test('a lost connection keeps its time, and has the latest reason', async () => {
   const user = newUser();
   const creds = await nats.substituteFor(await nats.credsOf({ publish: ['a'] }, user));

@@ -143,7 +143,10 @@ export class PodRecord {
       })),
       refusals: [...this.refusals.values()].map(({ link, connects, ...refusal }) => ({
         ...refusal,
-        isCurrent: this.links.has(link) || connects === this.connects,
+        // A subscription ends with its connection, such as that of a command in a pod that stays connected.
+        isCurrent:
+          this.links.has(link) ||
+          (connects === this.connects && (refusal.operation !== 'subscribe' || this.links.size === 0)),
       })),
     };
   }

@@ -168,6 +168,7 @@ test.each<[string, Script]>([
 
 test.each<[string, Script]>([
   ['a healthy service', healthy],
+  ['a command with a wrong inbox that has ended', (now) => refused('subscribe', '_INBOX.a.*', now, false)],
   [
     'a renewal of the credential',
     (now) => ({
@@ -278,6 +279,8 @@ test('why says which pods serve a subject, or why none does', async () => {
   expect(await ask('rates.quote')).toContain(
     `it may not subscribe to "rates.*": ${add('rates.*', 'subscribe')}`,
   );
+  script = (now) => refused('publish', 'events.b', now);
+  expect(await ask('events.b')).toContain(`it may not publish to "events.b": ${add('events.b', 'publish')}`);
   await cluster.apply(workload('idle', { 'nats.troupe.dev/subscribe': 'idle' }, {}, 0));
   expect(await ask('idle')).toBe(
     'No pod serves "idle".\nDeployment default/idle: ScaledToZero: it has no pods\n',
