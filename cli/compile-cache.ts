@@ -63,7 +63,8 @@ class CompileCache {
     const tag = cachedDataVersionTag();
     const { ino, ctimeMs } = statSync(filename);
     const entry = {
-      path: join(this.#directory, `${basename(filename)}.${tag}`),
+      // Releases of Node.js patch V8 without changing the tag.
+      path: join(this.#directory, `${basename(filename)}.${process.version}-${process.arch}.${tag}`),
       tag,
       version: `${ino} ${ctimeMs}`,
     };

@@ -106,6 +106,15 @@ test.each([process.execPath, NODE])(
     await help();
     expect(inodes()).toEqual(written);
 
+    // Releases of Node.js patch V8 without changing the version that it checks.
+    const otherRelease = join(dist, '../other-release.cjs');
+    writeFileSync(
+      otherRelease,
+      "Object.defineProperty(process, 'version', { value: process.version + '-1' });",
+    );
+    await help({ NODE_OPTIONS: `--require ${otherRelease}` });
+    expect(readdirSync(cache)).toHaveLength(2 * entries.length);
+
     for (const entry of entries) writeFileSync(entry, readFileSync(entry).fill(0, 100));
     expect(await help()).toBe(expected);
     for (const entry of entries) expect(readFileSync(entry).subarray(100).some(Boolean)).toBe(true);
