@@ -266,11 +266,11 @@ test('forwards many concurrent connections, and a refused one gets an error with
 
 test('the connections of a session do not reach a pod that has replaced its own', async () => {
   const own = await startStreamGateway();
-  const echo = async (connection, id) => {
+  const echo = async (connection: SpdyConnection, id: string) => {
     const [error, data] = pairOf('80', id).map((headers) => connection.open(headers));
-    await data.write(Buffer.from('hello'));
-    await data.end();
-    return [await textOf(data), await textOf(error)];
+    await data!.write(Buffer.from('hello'));
+    await data!.end();
+    return [await textOf(data!), await textOf(error!)];
   };
   try {
     const before = await spdy(own, 'portforward', 'portforward.k8s.io');
@@ -290,10 +290,10 @@ test('the connections of a session do not reach a pod that has replaced its own'
 test('a connection opens with the first stream of its pair, and closes if that is reset', async () => {
   const open = jest.spyOn(PodStreams.prototype, 'open');
   const connection = await spdy(gateway, 'portforward', 'portforward.k8s.io');
-  const error = connection.open(pairOf('80', '0')[0]);
+  const error = connection.open(pairOf('80', '0')[0]!);
   const stream = await until('the connection has opened', () => open.mock.results[0]?.value);
   open.mockRestore();
-  const otherPort = connection.open(pairOf('8080', '0')[1]);
+  const otherPort = connection.open(pairOf('8080', '0')[1]!);
   expect([await textOf(otherPort), otherPort.signal.aborted, stream.signal.aborted]).toEqual([
     '',
     true,
