@@ -43,7 +43,7 @@ import {
 import { checkNamesAreFree } from './state/state-files.ts';
 import { applyStoreFlags, type StoreFlags } from './store-settings.ts';
 import { isAlive, roleProcesses, SUPERVISE } from './supervision/roles.ts';
-import { spawnRole } from './supervision/supervised-process.ts';
+import { type StandbyProcess, spawnOnStandby, spawnRole } from './supervision/supervised-process.ts';
 import { environmentWarnings, hasInstalledUnit, startUnit } from './supervision/systemd-unit.ts';
 import { UsageError } from './usage-error.ts';
 
@@ -116,12 +116,16 @@ export async function bringUp(options: UpOptions): Promise<StartedCluster> {
   let supervisor: number | undefined;
   try {
     writePlan(paths, plan);
+    // The supervisor loads its code while the store is checked.
+    const hasStore = previous !== undefined && plan.privateServer;
+    await using standby =
+      hasStore && !usesUnit(options) ? spawnOnStandby('up', [SUPERVISE], paths) : undefined;
     await applyStoreFlags(options, plan);
     if (wantsSync(plan) && !hasSyncSetting) await checkCanSync(paths);
     if (options.keys) await importClusterKeys(options.keys, paths);
     if (external) await saveContext(paths.context, { ...external, cluster: plan.cluster });
     removeStaleKubeconfig(paths);
-    supervisor = await startSupervisor(options, plan);
+    supervisor = await startSupervisor(options, plan, standby);
     return await waitUntilUp(options, plan, supervisor, false);
   } catch (error) {
     await rollBack?.(supervisor).catch(({ message }: Error) =>
@@ -142,15 +146,23 @@ async function checkCanSync({ nats }: StateDirectory): Promise<void> {
 }
 
 /** Resolves to its pid. */
-async function startSupervisor(options: UpOptions, plan: ClusterPlan): Promise<number | undefined> {
+async function startSupervisor(
+  options: UpOptions,
+  plan: ClusterPlan,
+  standby?: StandbyProcess,
+): Promise<number | undefined> {
   const paths = statePaths(options.directory);
-  if (options.systemd || hasInstalledUnit(paths.directory)) {
+  if (!standby && usesUnit(options)) {
     logWarnings(options.progress, environmentWarnings(process.env));
     return startUnit(paths, plan);
   }
-  const supervisor = spawnRole('up', [SUPERVISE], paths);
+  const supervisor = standby?.release() ?? spawnRole('up', [SUPERVISE], paths);
   supervisor.unref();
   return supervisor.pid;
+}
+
+function usesUnit({ systemd, directory }: UpOptions): boolean {
+  return systemd || hasInstalledUnit(statePaths(directory).directory);
 }
 
 function checkPlan(

@@ -10,6 +10,7 @@ import { runHost } from '../../daemon/host-process.ts';
 import { joinedName } from '../../daemon/join/join.ts';
 import { computerName } from '../../daemon/node/computer-name.ts';
 import { privateServerSyncs, readPlan, statePaths } from '../../daemon/state/state-directory.ts';
+import { untilReleased } from '../../daemon/supervision/standby.ts';
 import { answerWatchdog } from '../../daemon/supervision/watchdog.ts';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -49,6 +50,7 @@ export const command: CommandDefinition<HostFlags> = {
   run: async (session, [action], flags) => {
     const { io, clock, globals } = session;
     if (action !== undefined) return runJoinCommand(session, 'host', action, flags);
+    if (!(await untilReleased(io.signal))) return 0;
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
     const stateDirectory = flags.directory ?? defaultStateDirectory(cluster, io.env);
     const own = { flags, role: 'host', directory: stateDirectory, io, clock } as const;

@@ -9,6 +9,7 @@ import { joinedName } from '../../daemon/join/join.ts';
 import { computerName } from '../../daemon/node/computer-name.ts';
 import { runNode } from '../../daemon/node/node-process.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
+import { untilReleased } from '../../daemon/supervision/standby.ts';
 import { answerWatchdog } from '../../daemon/supervision/watchdog.ts';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import type { CommandDefinition } from '../command.ts';
@@ -37,6 +38,7 @@ export const command: CommandDefinition<NodeFlags> = {
   run: async (session, [action], flags) => {
     const { io, clock, globals, version } = session;
     if (action !== undefined) return runJoinCommand(session, 'node', action, flags);
+    if (!(await untilReleased(io.signal))) return 0;
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
     const directory = flags.directory ?? defaultStateDirectory(cluster, io.env);
     const own = { flags, role: 'node', directory, io, clock } as const;

@@ -1,5 +1,6 @@
 // Runs `troupe up --directory PATH --supervise` without loading the argument parser or the other commands.
 import { keepHeapMinimal } from '../../daemon/heap.ts';
+import { untilReleased } from '../../daemon/supervision/standby.ts';
 import { runSupervisor } from '../../daemon/supervision/supervisor.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { errorText } from '../errors.ts';
@@ -11,6 +12,7 @@ export async function superviseInThisProcess(directory: string): Promise<number>
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stop.abort());
   const out = process.stderr.on('error', () => stop.abort());
   try {
+    if (!(await untilReleased(stop.signal))) return 0;
     return await runSupervisor({ directory, clock: systemClock(), signal: stop.signal, out });
   } catch (error) {
     out.write(`${errorText(error)}\n`);

@@ -1,7 +1,7 @@
 // The processes that a supervisor keeps running, behind one interface: start it, and wait for it to exit. A process
 // left running by a killed supervisor is adopted instead of started again.
 
-import { spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync, renameSync, statSync } from 'node:fs';
 import { diskSpace } from '../../messaging/nats-server/disk-space.ts';
 import { StoreProbe } from '../../messaging/nats-server/store-probe.ts';
@@ -9,6 +9,7 @@ import { spawnTracked } from '../../messaging/nats-server/tracked-process.ts';
 import type { Member } from '../../messaging/permissions.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { dueOnEitherClock } from '../../messaging/wall-clock.ts';
+import { orElse } from '../../schemas/errors.ts';
 import { readMembership } from '../members/list.ts';
 import type { MemberSupervision } from '../members/supervision.ts';
 import { type NatsServer, serverPaths, startNatsServer } from '../nats-server/index.ts';
@@ -21,6 +22,7 @@ import { CheckpointRecorder } from '../store/recorder.ts';
 import { MAX_LOG_BYTES } from './log-rotation.ts';
 import { type SupervisedProcess, UNEXPECTED_EXIT } from './restart-loop.ts';
 import { isAlive, type Role, roleArguments, roleProcesses, signalProcess } from './roles.ts';
+import { release, STANDBY_VARIABLE } from './standby.ts';
 import { KEEP_STOPPED, untilHung, WATCHDOG_LIMITS, watchdogEnvironment, watchedProcess } from './watchdog.ts';
 
 const POLL_MS = 200;
@@ -35,6 +37,7 @@ export class SupervisedRole implements SupervisedProcess {
   readonly #clock: Clock;
   readonly #args: readonly string[];
   #spawned: SpawnedProcess | undefined;
+  #standby: StandbyProcess | undefined;
 
   constructor(name: Role, args: readonly string[], paths: StateDirectory, clock: Clock) {
     this.name = name;
@@ -43,13 +46,24 @@ export class SupervisedRole implements SupervisedProcess {
     this.#clock = clock;
   }
 
+  /** Lets the process load its code. It does nothing else until {@link start}, which reports a failure to spawn. */
+  prepare(): AsyncDisposable | undefined {
+    if (this.#runningPid() === undefined)
+      this.#standby = orElse(undefined, () => spawnOnStandby(this.name, this.#args, this.#paths));
+    return this.#standby;
+  }
+
   async start(): Promise<void> {
-    const { directory } = this.#paths;
-    this.#spawned = undefined;
-    this.pid = roleProcesses(directory).find(({ role }) => role === this.name)?.pid;
+    this.#spawned = this.#standby?.release();
+    this.#standby = undefined;
+    this.pid = this.#spawned?.pid ?? this.#runningPid();
     if (this.pid !== undefined) return;
     this.#spawned = spawnRole(this.name, this.#args, this.#paths);
     this.pid = this.#spawned.pid;
+  }
+
+  #runningPid(): number | undefined {
+    return roleProcesses(this.#paths.directory).find(({ role }) => role === this.name)?.pid;
   }
 
   async waitForExit(signal: AbortSignal): Promise<string> {
@@ -91,24 +105,60 @@ export interface SpawnedProcess {
   unref(): void;
 }
 
+/** Disposal kills a process that was not released, and waits for its exit. */
+export interface StandbyProcess extends AsyncDisposable {
+  release(): SpawnedProcess;
+}
+
 /** A command saves what it needs of these variables in private files. They are not passed to long-running processes. */
 const SECRETS = ['TROUPE_PASSWORD', 'TROUPE_SYSTEM_PASSWORD', 'TROUPE_TOKEN'];
 
 /** Starts a detached Troupe process, with its output in its log file. */
 export function spawnRole(role: Role, args: readonly string[], paths: StateDirectory): SpawnedProcess {
+  return spawnedProcess(spawnChild(role, args, paths, false));
+}
+
+/** Like {@link spawnRole}, but the process only loads its code until it is released. */
+export function spawnOnStandby(role: Role, args: readonly string[], paths: StateDirectory): StandbyProcess {
+  const child = spawnChild(role, args, paths, true);
+  const spawned = spawnedProcess(child);
+  let isReleased = false;
+  return {
+    release() {
+      isReleased = true;
+      release(child);
+      return spawned;
+    },
+    async [Symbol.asyncDispose]() {
+      if (!isReleased && child.pid !== undefined && child.kill('SIGKILL')) await spawned.exit;
+    },
+  };
+}
+
+function spawnChild(
+  role: Role,
+  args: readonly string[],
+  paths: StateDirectory,
+  isOnStandby: boolean,
+): ChildProcess {
   const log = openLog(paths.log(role));
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !SECRETS.includes(name)));
   if (role === 'host' || role === 'node') Object.assign(env, watchdogEnvironment());
+  if (isOnStandby) env[STANDBY_VARIABLE] = '1';
   const child = spawnTracked(paths.directory, role, (stdin) =>
     spawn(process.execPath, roleArguments(role, paths.directory, args), {
       detached: true,
       cwd: '/',
-      stdio: [stdin, log, log],
+      stdio: [stdin, log, log, ...(isOnStandby ? ['pipe' as const] : [])],
       // With its default of one arena per thread, glibc keeps much of the freed memory.
       env: { MALLOC_ARENA_MAX: '2', ...env },
     }),
   );
   closeSync(log);
+  return child;
+}
+
+function spawnedProcess(child: ChildProcess): SpawnedProcess {
   const exit = new Promise<void>((resolve) => {
     child.once('exit', () => resolve());
     child.once('error', () => resolve());

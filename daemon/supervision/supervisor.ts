@@ -9,6 +9,7 @@ import type { Clock } from '../../messaging/ports.ts';
 import { migrateStateDirectory } from '../../migrations/state-directory/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { saveContext } from '../context.ts';
+import { readMembership } from '../members/list.ts';
 import { MemberSupervision } from '../members/supervision.ts';
 import { prepareTrust, serverPaths } from '../nats-server/index.ts';
 import type { Output } from '../reporting.ts';
@@ -23,7 +24,7 @@ import {
 } from '../store/backup-schedule.ts';
 import { runUploads } from '../store/repository/scheduled-uploads.ts';
 import { keepLogsBounded } from './log-rotation.ts';
-import { keepRunning, type RestartOptions, type SupervisedProcess } from './restart-loop.ts';
+import { keepRunning, type RestartOptions } from './restart-loop.ts';
 import { roleProcesses } from './roles.ts';
 import { localMembers, SupervisedNatsServer, SupervisedRole } from './supervised-process.ts';
 
@@ -59,6 +60,11 @@ async function superviseProcesses(options: SupervisorOptions, member: MemberSupe
   const { paths, plan, clock } = options;
   if (plan.runtime === 'containerd') await protectFromOomKiller();
   const loops: Promise<void>[] = [];
+  const roles = supervisedRoles(options);
+  // A member can wait for the others without a limit, and runs no host or agent meanwhile.
+  const [first, second] = plan.privateServer && !readMembership(paths.nats) ? roles : [];
+  await using _first = first?.prepare();
+  await using _second = second?.prepare();
   // With password-based external NATS servers, the context file already exists.
   if (plan.servers) {
     await prepareTrust(serverPaths(paths.nats), plan.cluster, localMembers(plan));
@@ -74,7 +80,7 @@ async function superviseProcesses(options: SupervisorOptions, member: MemberSupe
     await member.untilStoreIsReady(options.signal);
   }
   const untilAllowed = () => member.untilStoreIsReady(options.signal);
-  for (const child of supervisedRoles(options)) loops.push(keepRunning(child, options, false, untilAllowed));
+  for (const child of roles) loops.push(keepRunning(child, options, false, untilAllowed));
   const series = backupSeries(paths, plan);
   if (series) {
     const backUp = backUpInChildProcess(paths, contentFlags(series), options);
@@ -123,7 +129,7 @@ export async function runSupervisor({ directory, clock, signal, out }: Superviso
   return 0;
 }
 
-function supervisedRoles({ paths, plan, clock }: SupervisorOptions): SupervisedProcess[] {
+function supervisedRoles({ paths, plan, clock }: SupervisorOptions): SupervisedRole[] {
   const replicaArgs = plan.replicas === undefined ? [] : ['--replicas', String(plan.replicas)];
   return localMembers(plan).map(({ role, name }) => {
     const context = plan.privateServer || plan.servers ? paths.contextOf(role) : paths.context;
