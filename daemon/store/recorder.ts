@@ -1,4 +1,5 @@
 // Keeps the checkpoint current while a private nats-server runs, by watching the objects bucket.
+import { succeedsWithin } from '../../actors/runtime/index.ts';
 import { syncTree } from '../../messaging/nats-server/durable-file.ts';
 import type { Bucket } from '../../messaging/ports.ts';
 import { hasCode } from '../../schemas/errors.ts';
@@ -21,6 +22,9 @@ const MIN_INTERVAL_MS = 1_000;
 const INTERVAL_MS_PER_KEY = 0.5;
 /** Short enough that a busy key seldom loses a version from its history before the watch has read it. */
 const GATHER_MS = 50;
+/** A clean stop waits this long for the writes that the watch has not read yet. */
+const CATCH_UP_MS = 500;
+const CATCH_UP_POLL_MS = 5;
 const BUCKET_POLL_MS = 100;
 /** nats-server syncs every two minutes. */
 const SYNCED_AFTER_MS = 150_000;
@@ -43,6 +47,7 @@ export class CheckpointRecorder {
   /** Revisions that may not be synced yet, oldest first. */
   readonly #unsynced: { readonly atMs: number; readonly revision: number }[] = [];
   #index: Index | undefined;
+  #watched: Bucket | undefined;
   #syncedRevision = 0;
   #isNewStore = false;
   #savedRevisions = '';
@@ -59,6 +64,7 @@ export class CheckpointRecorder {
 
   /** Writes the last checkpoint. After a clean shutdown, no loss is attributed to a power cut. */
   async stop(isClean: boolean): Promise<void> {
+    if (isClean && !this.#isReplica) await succeedsWithin(this.#store.clock, CATCH_UP_MS, this.#catchUp());
     this.#stop.abort();
     await this.#saving;
     if (isClean && this.#isReplica && this.#index) {
@@ -67,6 +73,13 @@ export class CheckpointRecorder {
       this.#unsynced.length = 0;
     }
     await this.#save(isClean);
+  }
+
+  async #catchUp(): Promise<void> {
+    const { signal } = this.#stop;
+    const last = (await this.#watched?.lastRevision()) ?? 0;
+    while (!signal.aborted && (this.#index?.revision ?? 0) < last)
+      await this.#store.clock.sleep(CATCH_UP_POLL_MS, signal);
   }
 
   /** The last revision that this member's replica has applied. */
@@ -116,7 +129,7 @@ export class CheckpointRecorder {
   }
 
   async #watch(bucket: Bucket, index: Index): Promise<void> {
-    this.#index = index;
+    [this.#index, this.#watched] = [index, bucket];
     const clusterRecordKey = clusterKey(this.#store.cluster);
     const options = { headersOnly: true, gatherMs: GATHER_MS, signal: this.#stop.signal };
     for await (const event of bucket.watch({ ...options, fromRevision: index.revision + 1 })) {

@@ -165,6 +165,19 @@ describe.each([
     });
   });
 
+  test('the checkpoint of a clean stop has the last write', async () => {
+    await fill();
+    await serve(async (bucket, _access, server) => {
+      const recorder = new CheckpointRecorder(store, server, () => {});
+      const saved = async () => ((await readCheckpoint(store.directory, cluster)) as Checkpoint).revision;
+      let revision = await bucket.put('widgets.default.first', encode('first'));
+      await poll(polling(clock, 20_000), undefined, async () => (await saved()) === revision);
+      for (const name of 'abc') revision = await bucket.put(`widgets.default.${name}`, encode(name));
+      await recorder.stop(true);
+      expect(await saved()).toBe(revision);
+    });
+  });
+
   test('a snapshot omits what a replica delivers from before a restore while it replays its log', () =>
     serve(async (bucket, access) => {
       const object = { apiVersion: 'troupe.dev/v1', kind: 'Cluster', metadata: { name: cluster }, spec: {} };
