@@ -140,6 +140,10 @@ const status: Step = async (session, client, path, options) => {
   session.io.signal.addEventListener('abort', end);
   const timer = timeoutMs > 0 ? session.clock.after(timeoutMs, end) : undefined;
   const criteria = { namespace: metadata.namespace, fieldSelector: `metadata.name=${metadata.name}` };
+  const failure = async (text: string) => {
+    const { causeText } = await import('../../client/causes.ts');
+    return new UsageError(text + (await causeText(client, await client.get(options.plural, path))));
+  };
   try {
     for await (const { type, object } of client.watch(options.plural, {
       ...criteria,
@@ -151,14 +155,14 @@ const status: Step = async (session, client, path, options) => {
       session.print(text);
       if (isDone || options.watch === 'false') return;
     }
+  } catch (error) {
+    throw error instanceof RolloutError ? await failure(oneLine(error.message)) : error;
   } finally {
     timer?.cancel();
     session.io.signal.removeEventListener('abort', end);
   }
   if (session.io.signal.aborted) throw session.interrupted();
-  const { causeText } = await import('../../client/causes.ts');
-  const cause = await causeText(client, await client.get(options.plural, path));
-  throw new UsageError(`timed out waiting for the condition${cause}`);
+  throw await failure('timed out waiting for the condition');
 };
 
 const history: Step = async (session, client, path, options) => {

@@ -304,4 +304,7 @@ test.each([
   expect(await until('why names the gate', explained)).toContain(text);
   expect((await cluster.resource('deployments').get(name)).status?.readyReplicas ?? 0).toBe(0);
   expect(await run(rollout, ['status', `deployment/${name}`], { timeout: '50ms' })).toContain(text);
+  await cluster.patch('deployments', name, { spec: { progressDeadlineSeconds: 1 } });
+  const late = await run(rollout, ['status', `deployment/${name}`]);
+  for (const part of ['exceeded its progress deadline', text]) expect(late).toContain(part);
 });
