@@ -56,6 +56,12 @@ test('the steps are pure and idempotent, also if a tool stores the result', () =
   }
 });
 
+test('a step changes the object only of a Namespace, since reads send the stored JSON of the others', () => {
+  const others = RELEASED.filter(({ record }) => record.object.kind !== 'Namespace');
+  expect(others).not.toEqual([]);
+  for (const { key, record } of others) expect(stored(record, key).object).toEqual(record.object);
+});
+
 test('every released record is in a state of its machine, with the deadlines of that state', () => {
   for (const { key, record } of RELEASED) {
     const { value, deadlines } = stored(record, key).actor;
