@@ -49,15 +49,20 @@ export async function reportSubject(
 }
 
 export function formatSubject(
-  { subject, namespace, servers, streams, problems }: SubjectReport,
+  { subject, namespace, servers, streams, problems, unread, canListAccounts }: SubjectReport,
   formatCauses: (causes: readonly Cause[]) => string,
 ): string {
   const count = new Set(servers.map((one) => `${one.namespace}/${one.pod}`)).size;
   const where = namespace === undefined ? '' : ` in namespace ${namespace}`;
   const headline =
-    count > 1 ? `${count} pods${where} serve` : `${count === 1 ? '1 pod' : 'No pod'}${where} serves`;
+    count > 1
+      ? `${count} pods${where} serve`
+      : `${count === 1 ? '1 pod' : 'No pod'}${where} ${count === 0 && unread ? 'is known to serve' : 'serves'}`;
   const rows = servers.map((one) => [one.namespace, one.pod, one.subject, one.queue ?? '-'].map(oneLine));
-  const isUnknown = count + (streams?.length ?? 0) + problems.length === 0;
+  const isUnknown = count + (streams?.length ?? 0) + problems.length === 0 && !unread;
+  const accounts = canListAccounts
+    ? `No ServiceAccount${where} allows it in the annotation ${GRANT_ANNOTATIONS.subscribe}.\n`
+    : 'A ServiceAccount may allow it: you may not list them.\n';
   return [
     `${oneLine(`${headline} ${quoted(subject)}.`)}\n`,
     count > 0 ? alignRows([['NAMESPACE', 'POD', 'SUBSCRIPTION', 'QUEUE'], ...rows]) : '',
@@ -65,8 +70,7 @@ export function formatSubject(
       'A stream may store it: you may not list NatsStreams.\n',
     ]),
     ...problems.map(formatCauses),
-    isUnknown
-      ? `No ServiceAccount${where} allows it in the annotation ${GRANT_ANNOTATIONS.subscribe}.\n`
-      : '',
+    unread ? `${unread}\n` : '',
+    isUnknown ? accounts : '',
   ].join('');
 }

@@ -1,9 +1,10 @@
 // Diagnoses an object of a live cluster, for `troupe why` and for a wait that has failed. It loads the schemas of the
 // cluster's kinds, so code that `troupe/actors` loads must import it on first use.
-import { type Cause, diagnoseLive, formatCause, withLiveObjects } from '../schemas/diagnosis/diagnose.ts';
+import type { ClusterObjects } from '../schemas/diagnosis/cause.ts';
+import { type Cause, diagnose, formatCause, withLiveObjects } from '../schemas/diagnosis/diagnose.ts';
 import { type ContainerExit, exitBehind } from '../schemas/diagnosis/exit.ts';
 import { diagnoseSubject, type SubjectDiagnosis } from '../schemas/diagnosis/subject.ts';
-import { TRAFFIC_KIND } from '../schemas/diagnosis/traffic.ts';
+import { TRAFFIC_KIND, unreadTraffic } from '../schemas/diagnosis/traffic.ts';
 import { hasCode } from '../schemas/errors.ts';
 import { JETSTREAM_GROUP } from '../schemas/jetstream/group.ts';
 import { BUILT_IN, isSharedName } from '../schemas/kind-table.ts';
@@ -29,6 +30,8 @@ export interface Explanation {
   readonly causes: Cause[];
   /** Set if the root cause is a pod with a container that has exited. */
   readonly exit?: LastExit;
+  /** Set if no cause was found, but the NATS traffic could not be read. */
+  readonly unread?: string;
 }
 
 /**
@@ -41,11 +44,16 @@ export async function explain(
   signal: AbortSignal = new AbortController().signal,
 ): Promise<Explanation> {
   const pods = object.kind === 'Pod' && BUILT_IN.of(object) ? [object] : [];
-  const causes = await diagnoseLive(object, async (kind, namespace) => {
+  const rules = (objects: ClusterObjects) => {
+    const causes = diagnose(object, objects);
+    return { causes, unread: causes.length === 0 && BUILT_IN.of(object) && unreadTraffic([object], objects) };
+  };
+  const { causes, unread } = await withLiveObjects(rules, async (kind, namespace) => {
     const items = await listOf(client, kind, namespace, signal);
     if (kind === 'Pod') for (const pod of items ?? []) pods.push(pod);
     return items;
   });
+  if (unread) return { causes, unread };
   const root = causes.at(-1);
   const pod = root?.kind === 'Pod' && pods.find(({ metadata }) => metadata.name === root.name);
   const found = pod && exitBehind(root, pod as Pod);

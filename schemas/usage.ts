@@ -196,7 +196,7 @@ export interface PodMetrics extends MetricsBase {
   readonly kind: 'PodMetrics';
   readonly apiVersion: typeof METRICS_VERSION;
   readonly containers: readonly { readonly name: string; readonly usage: UsedAmounts }[];
-  /** Only in the reply to a request with `traffic`, where `containers` is empty. */
+  /** Only in the reply to a request with `traffic`, where `containers` is empty. Absent if the node did not reply. */
   readonly nats?: PodTraffic;
 }
 

@@ -88,7 +88,10 @@ async function usageOfPods(host: VerbHost, pods: readonly Pod[]): Promise<Usage>
   };
 }
 
-/** Asks only the ready nodes of pods with a NATS identity. A pod that no proxy counts is omitted. */
+/**
+ * Asks only the ready nodes of pods with a NATS identity. A pod that no proxy counts is omitted, and one whose
+ * node has not replied has no `nats`.
+ */
 async function trafficOfPods(host: VerbHost, pods: readonly Pod[]): Promise<Usage> {
   const isReady = (name: string) => {
     const node = host.view.get(keyOf({ plural: 'nodes', namespace: '', name }))?.record.object as
@@ -98,15 +101,10 @@ async function trafficOfPods(host: VerbHost, pods: readonly Pod[]): Promise<Usag
   };
   const counted = pods.filter((pod) => {
     const node = nodeOf(pod);
-    return (
-      node &&
-      !isTerminalPhase(pod.status?.phase) &&
-      declaresIdentity(accountOf(pod, host.view)) &&
-      isReady(node)
-    );
+    return node && !isTerminalPhase(pod.status?.phase) && declaresIdentity(accountOf(pod, host.view));
   });
   const byNode = groupBy(counted, (pod) => nodeOf(pod)!);
-  const { answers, warnings } = await queryNodes(host, new Set(byNode.keys()), {
+  const { answers, warnings } = await queryNodes(host, new Set([...byNode.keys()].filter(isReady)), {
     timeoutMs: TRAFFIC_TIMEOUT_MS,
     body: (node) => ({ traffic: byNode.get(node)!.map(({ metadata }) => metadata.uid) }),
     is: (value): value is NodeTraffic => Array.isArray((value as NodeTraffic | undefined)?.pods),
@@ -114,8 +112,11 @@ async function trafficOfPods(host: VerbHost, pods: readonly Pod[]): Promise<Usag
   const items = counted.flatMap((pod): PodMetrics[] => {
     const answer = answers.get(nodeOf(pod)!);
     const nats = answer?.pods.find(({ uid }) => uid === pod.metadata.uid)?.nats;
-    if (!answer || !nats) return [];
-    const common = commonMetricsFields(pod, { at: answer.at, windowMs: RECENT_MS });
+    if (answer && !nats) return [];
+    const common = commonMetricsFields(pod, {
+      at: answer?.at ?? host.world.clock.now(),
+      windowMs: RECENT_MS,
+    });
     return [{ kind: 'PodMetrics', apiVersion: METRICS_VERSION, ...common, containers: [], nats }];
   });
   return { list: { kind: 'PodMetricsList', apiVersion: METRICS_VERSION, metadata: {}, items }, warnings };

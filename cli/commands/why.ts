@@ -74,7 +74,7 @@ export const command: CommandDefinition<WhyOptions> = {
     const { kind, names } = selection;
     const path = kind.namespaced ? `${session.namespace}/${names[0]}` : names[0]!;
     const object = await client.get(qualifiedKindName(kind), path);
-    const { causes, exit } = await explain(client, object);
+    const { causes, exit, unread } = await explain(client, object);
     const actor = kind.isSelectableByState ? await diagnoseActor(client, kind, object) : undefined;
     const known = causes.map(({ reason }) => reason);
     causes.push(...(actor?.causes.filter(({ reason }) => !known.includes(reason)) ?? []));
@@ -99,12 +99,14 @@ export const command: CommandDefinition<WhyOptions> = {
               ...report,
               causes,
               ...(exit && { exit }),
+              ...(unread && { unread }),
               ...(actor && { waits }),
               ...(moves && { moves }),
             },
             output,
           )
         : (isHealthy ? `${kind.kind} ${oneLine(path)} has no problem.\n` : text) +
+            (unread ? `${unread}\n` : '') +
             formatWaits(object, waits) +
             formatMoves(moves),
     );

@@ -81,11 +81,3 @@ export async function withLiveObjects<Result>(
     await Promise.all([...unread].map(async ([key, what]) => lists.set(key, await read(...what))));
   }
 }
-
-/** Like `diagnose`, on lists that `read` fetches. */
-export function diagnoseLive(
-  object: KubeObject,
-  read: Parameters<typeof withLiveObjects>[1],
-): Promise<Cause[]> {
-  return withLiveObjects((objects) => diagnose(object, objects), read);
-}

@@ -10,7 +10,7 @@ import { subjectsOverlap } from '../subject-overlap.ts';
 import type { PodTemplate } from '../workload/pod-template.ts';
 import { type Cause, type ClusterObjects, failure, type Problem } from './cause.ts';
 import { diagnose } from './diagnose.ts';
-import { accountOf, quoted, readingOf, refusalProblem, refusalText } from './traffic.ts';
+import { accountOf, quoted, readingOf, refusalProblem, refusalText, unreadTraffic } from './traffic.ts';
 
 export interface SubjectServer {
   readonly namespace: string;
@@ -26,6 +26,9 @@ export interface SubjectDiagnosis {
   readonly streams: string[] | undefined;
   /** Chains of causes: of the servers, or of those who should be, and of consumers and refused publishers. */
   readonly problems: Cause[][];
+  /** Set if further pods may serve it, whose traffic could not be read. */
+  readonly unread?: string;
+  readonly canListAccounts: boolean;
 }
 
 const WORKLOADS = ['Deployment', 'StatefulSet', 'DaemonSet'];
@@ -72,6 +75,8 @@ export function diagnoseSubject(
     servers,
     streams: isKnown ? streams : undefined,
     problems: problems.filter((chain) => chain.length > 0),
+    unread: unreadTraffic(pods, objects),
+    canListAccounts: namespaces.every((one) => objects.list('ServiceAccount', one)),
   };
 }
 

@@ -1,6 +1,7 @@
 // What is wrong with a pod's work in NATS, by the counters of its node's proxy. Pure.
-import { declaredGrant, GRANT_ANNOTATIONS, type NatsGrant } from '../access/nats-grant.ts';
+import { declaredGrant, GRANT_ANNOTATIONS, isExempt, type NatsGrant } from '../access/nats-grant.ts';
 import { humanDuration } from '../columns/age.ts';
+import type { NatsStream } from '../jetstream/kinds.ts';
 import type { KubeObject } from '../object.ts';
 import type { Pod } from '../pod/kind.ts';
 import { isStoreStream, isSubscribed } from '../pod/subscribed-gate.ts';
@@ -11,6 +12,7 @@ import {
   type SubscriptionTraffic,
   type TrafficRefusal,
 } from '../protocols/nats-traffic.ts';
+import { subjectsOverlap } from '../subject-overlap.ts';
 import type { PodMetrics } from '../usage.ts';
 import {
   type ClusterObjects,
@@ -28,6 +30,7 @@ import { ANY_JETSTREAM, allows, neededGrant } from './missing-grant.ts';
 /** The kind whose list has the traffic of pods. */
 export const TRAFFIC_KIND = 'PodMetrics';
 
+const WITH_TRAFFIC = ['Pod', 'Deployment', 'ReplicaSet', 'StatefulSet', 'DaemonSet', 'Job'];
 /** Longer than any client's default wait before it reconnects, as after a renewal. */
 const LOST_AFTER_MS = 10_000;
 /** Fewer failures in a minute are no evidence. */
@@ -61,19 +64,47 @@ export function trafficProblem(pod: Pod, objects: ClusterObjects): Problem | und
   const problems = [
     refusalProblem(pod, objects),
     lostConnection(pod, reading),
-    ...subscriptions.map((one) => failingService(one, reading.at)),
-    ...consumers.map(failingWorker),
+    ...subscriptions.map((one) => failingService(one, reading.at) ?? silentService(one, pod, objects)),
+    ...consumers.map((one) => failingWorker(one, reading.at)),
   ];
   return problems.find(Boolean);
+}
+
+function podsOf(object: KubeObject, objects: ClusterObjects): Pod[] {
+  if (object.kind === 'Pod') return [object as Pod];
+  const owners = object.kind === 'Deployment' ? childrenOf(object, ['ReplicaSet'], objects) : [object];
+  return owners.flatMap((owner) => childrenOf(owner, ['Pod'], objects) as Pod[]);
+}
+
+/** A remark if the traffic of these pods or workloads, which share no pod, could not be read. */
+export function unreadTraffic(all: readonly KubeObject[], objects: ClusterObjects): string | undefined {
+  const listOf = (object: KubeObject) => neighbors(object, TRAFFIC_KIND, objects);
+  const isUnread = (pod: Pod) => {
+    const { namespace = '', name } = pod.metadata;
+    if (listOf(pod)) return lookUp(TRAFFIC_KIND, namespace, name, objects).object && !readingOf(pod, objects);
+    const account = accountOf(pod, objects);
+    if (!neighbors(pod, 'ServiceAccount', objects)) return account.name !== 'default';
+    return account.grant && !account.isExempt;
+  };
+  const unread = all
+    .filter((object) => WITH_TRAFFIC.includes(object.kind))
+    .flatMap((object) => podsOf(object, objects))
+    .filter((pod) => pod.status?.phase === 'Running' && isUnread(pod));
+  if (unread.length === 0) return undefined;
+  const [pods, nodes] =
+    unread.length === 1 ? ['1 pod', 'its node'] : [`${unread.length} pods`, 'their nodes'];
+  const why = listOf(unread[0]!)
+    ? `${nodes} did not report it`
+    : 'you may not list pods in the group metrics.k8s.io';
+  return `The NATS traffic of ${pods} is unknown: ${why}.`;
 }
 
 /** Why a workload whose pods are all ready may still fail its work. */
 export function workProblem(workload: KubeObject, objects: ClusterObjects): Finding | undefined {
   if (!neighbors(workload, TRAFFIC_KIND, objects)?.length) return undefined;
-  const owners = workload.kind === 'Deployment' ? childrenOf(workload, ['ReplicaSet'], objects) : [workload];
-  const pods = owners
-    .flatMap((owner) => childrenOf(owner, ['Pod'], objects) as Pod[])
-    .filter((pod) => conditionOf(pod, 'Ready') && !pod.metadata.deletionTimestamp);
+  const pods = podsOf(workload, objects).filter(
+    (pod) => conditionOf(pod, 'Ready') && !pod.metadata.deletionTimestamp,
+  );
   const failing = pods.filter((pod) => trafficProblem(pod, objects));
   if (failing.length === 0) return undefined;
   const verb = failing.length === 1 ? 'has' : 'have';
@@ -87,7 +118,7 @@ export function workProblem(workload: KubeObject, objects: ClusterObjects): Find
 export function accountOf({ metadata, spec }: Pod, objects: ClusterObjects) {
   const name = spec?.serviceAccountName || 'default';
   const { object } = lookUp('ServiceAccount', metadata.namespace ?? '', name, objects);
-  return { name, grant: declaredGrant(object) };
+  return { name, grant: declaredGrant(object), isExempt: isExempt(object?.metadata.annotations) };
 }
 
 /** The newest refusal that still holds. */
@@ -177,30 +208,49 @@ function lostConnection(pod: Pod, { traffic, at }: Reading): Problem | undefined
 }
 
 function failingService(subscription: SubscriptionTraffic, now: number): Problem | undefined {
-  const { subject, queue, replies, recent, succeededAt = 0, failedAt = 0 } = subscription;
-  // A subscriber that only listens to the requests of others never replies.
-  const unanswered = queue === undefined && replies === 0 ? 0 : recent.unanswered;
-  const failed = recent.errors + unanswered;
-  const ended = recent.replies + unanswered;
-  if (failed < MIN_FAILURES || failed <= ended / 2) return undefined;
+  const { subject, recent, succeededAt = 0, failedAt = 0 } = subscription;
+  if (recent.errors < MIN_FAILURES || recent.errors <= recent.replies / 2) return undefined;
   if (succeededAt > failedAt && now - failedAt >= MENDED_AFTER_MS) return undefined;
-  const how = [recent.errors > 0 && 'an error', unanswered > 0 && 'no reply'].filter(Boolean).join(' or ');
+  return requestsFailing(subject, recent.errors, recent.replies + recent.unanswered, 'an error');
+}
+
+/** Many subscribers owe no reply to each request, so only a silence that is unusual for this one is evidence. */
+function silentService(
+  subscription: SubscriptionTraffic,
+  pod: Pod,
+  objects: ClusterObjects,
+): Problem | undefined {
+  const { subject, queue, replies, unanswered, unansweredInRow, recent } = subscription;
+  const usualPerReply = replies === 0 ? 0 : (unanswered - unansweredInRow) / replies;
+  const isUnusual = unansweredInRow >= MIN_FAILURES * Math.round(1 + usualPerReply);
+  if (recent.replies > 0 || recent.unanswered < MIN_FAILURES || !isUnusual) return undefined;
+  // It only listens to requests that others answer.
+  if (replies === 0 && (queue === undefined || isStored(subject, pod, objects))) return undefined;
+  return requestsFailing(subject, recent.unanswered, recent.unanswered, 'no reply');
+}
+
+function requestsFailing(subject: string, failed: number, ended: number, how: string): Problem {
   const text = `${failed} of ${ended} requests on ${quoted(subject)} got ${how} in the last minute`;
   return failure('RequestsFailing', text);
 }
 
-function failingWorker({
-  stream,
-  consumer,
-  recent,
-  acks,
-  redeliveries,
-}: ConsumerTraffic): Problem | undefined {
-  const isFailing =
-    Math.max(recent.redeliveries, recent.naks + recent.terms) >= MIN_FAILURES ||
-    // With a long ack_wait, a minute has few redeliveries.
-    (acks === 0 && redeliveries >= 2 && recent.redeliveries > 0);
-  if (recent.acks > 0 || !isFailing) return undefined;
+/** Subjects belong to no namespace, so a stream in any of them can store one. */
+function isStored(subject: string, { metadata }: Pod, objects: ClusterObjects): boolean {
+  const others = objects.list('Namespace', '')?.map((one) => one.metadata.name) ?? [];
+  return [metadata.namespace ?? '', ...others]
+    .flatMap((namespace) => (objects.list('NatsStream', namespace) ?? []) as readonly NatsStream[])
+    .some(({ spec }) => spec?.subjects?.some((one) => subjectsOverlap(one, subject)));
+}
+
+function failingWorker(traffic: ConsumerTraffic, now: number): Problem | undefined {
+  const { stream, consumer, recent, acks, redeliveries, succeededAt = 0, failedAt = 0 } = traffic;
+  // A redelivery can be another pod's failure, on which this one works now.
+  const isBusy = succeededAt >= failedAt && now - succeededAt < RECENT_MS;
+  const isInherited = traffic.deliveries === recent.redeliveries;
+  // With a long ack_wait, a minute has few redeliveries.
+  const hasNeverAcked = acks === 0 && redeliveries >= 2 && recent.redeliveries > 0 && !isInherited;
+  const isDropping = !isBusy && (recent.redeliveries >= MIN_FAILURES || hasNeverAcked);
+  if (recent.acks > 0 || !(isDropping || recent.naks + recent.terms >= MIN_FAILURES)) return undefined;
   const counts = `${recent.redeliveries} redeliveries, ${recent.naks} naks, ${recent.terms} terms`;
   const deliveries = `${recent.deliveries} deliveries from ${quoted(`${stream}/${consumer}`)}`;
   return failure(

@@ -6,7 +6,7 @@ export const LATENCY_BOUNDS_MS: readonly number[] = [
 ];
 /** `recent` covers about this long. */
 export const RECENT_MS = 60_000;
-/** A request that has no reply after this long is unanswered. */
+/** A request that has no reply after this long is unanswered, unless its subscription has replied later before. */
 export const UNANSWERED_MS = 30_000;
 
 /** The requests that a pod has received. Those on `$SRV` count for their subscription, but not for the pod. */
@@ -38,7 +38,7 @@ export type WorkCounts = RequestCounts & DeliveryCounts;
 /** Counts that only rise, and their part of the last {@link RECENT_MS}. */
 export type Counted<Counts> = Counts & {
   readonly recent: Counts;
-  /** The last ack, or the last reply without an error or with a code from 400 to 499. */
+  /** The last ack or report of progress, or the last reply without an error or with a code from 400 to 499. */
   readonly succeededAt?: number;
   /** The last other error reply, unanswered request, redelivery, nak or term. */
   readonly failedAt?: number;
@@ -47,6 +47,8 @@ export type Counted<Counts> = Counts & {
 export type SubscriptionTraffic = Counted<RequestCounts> & {
   readonly subject: string;
   readonly queue?: string;
+  /** The requests that have become unanswered since the last reply. */
+  readonly unansweredInRow: number;
   /** False after the pod has unsubscribed or disconnected, and if the server has refused the subscription. */
   readonly isOpen: boolean;
 };

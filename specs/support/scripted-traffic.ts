@@ -19,7 +19,8 @@ export function subscription(subject: string, given: Requests = {}): Subscriptio
   const buckets = [...LATENCY_BOUNDS_MS, Infinity].map((_, index) => (index === bucket ? replies : 0));
   const latency = { sumMs: replies * latencyMs, buckets };
   const counts = { messages: requests, requests, replies, errors, unanswered, latency };
-  return { subject, queue: 'q', isOpen: true, ...counts, recent: counts, ...others };
+  const unansweredInRow = replies === 0 ? unanswered : 0;
+  return { subject, queue: 'q', isOpen: true, unansweredInRow, ...counts, recent: counts, ...others };
 }
 
 /** `name` is `STREAM/CONSUMER`. All counts are recent. */

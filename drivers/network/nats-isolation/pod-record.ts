@@ -133,6 +133,7 @@ export class PodRecord {
         subject,
         queue,
         isOpen: open > 0,
+        unansweredInRow: tally.unansweredInRow,
         ...tally.read(requestCounts, now),
       })),
       consumers: [...this.consumers.values()].map(({ stream, consumer, links, tally }) => ({

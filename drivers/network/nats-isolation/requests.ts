@@ -1,14 +1,16 @@
 // The requests that one pod has received, by their reply subjects. They belong to the pod, because a reply can leave on
 // another connection than its request came in on.
-import { UNANSWERED_MS } from '../../../schemas/protocols/nats-traffic.ts';
 import type { Callers } from './rules.ts';
 import { type Moment, SLOT, type Tally } from './tally.ts';
 
-/** For each of the two tables. That is about 10,000 requests. */
+/** For the waiting requests, and for the lent subjects. That is about 10,000 requests. */
 const MAX_BYTES = 2 * 2 ** 20;
 const ENTRY_BYTES = 128;
 /** How long a pod may pass on a reply subject to which it may not publish. */
 const LENT_MS = 120_000;
+/** How long a late reply is recognized, and for how many requests at a time. */
+const LATE_MS = 600_000;
+const MAX_OVERDUE_BYTES = MAX_BYTES / 16;
 const SAME_REQUEST_MS = 50;
 const SWEEP_EVERY_MS = 1_000;
 
@@ -25,9 +27,19 @@ export type Outcome = 'success' | 'callerError' | 'failure';
 
 const costOf = (reply: string) => reply.length + ENTRY_BYTES;
 
+function countReply({ tally, sinceMs }: Waiting, outcome: Outcome, now: Moment): void {
+  tally.addReply(now.monotonicMs - sinceMs, now);
+  if (outcome === 'callerError') tally.add(SLOT.errors, now);
+  if (outcome === 'failure') tally.addFailure(SLOT.errors, now);
+  else tally.succeed(now);
+}
+
 export class Requests implements Callers {
   private readonly waiting = new Map<string, Waiting>();
   private waitingBytes = 0;
+  /** A sample of the unanswered requests. */
+  private readonly overdue = new Map<string, Waiting>();
+  private overdueBytes = 0;
   /** When each subject expires. The earliest is first. */
   private readonly lent = new Map<string, number>();
   private lentBytes = 0;
@@ -48,17 +60,19 @@ export class Requests implements Callers {
   /** Counts the reply to the oldest request that waits on this subject, if there is one. */
   answer(reply: string, outcome: Outcome, now: Moment): void {
     const first = this.waiting.get(reply);
-    if (!first) return;
+    if (!first) return void this.answerLate(reply, outcome, now);
     const { next } = first;
     // A request can reach two subscriptions of a pod, such as its service and its log. One reply is enough for both.
     const isTwice = next && next.tally !== first.tally && next.sinceMs - first.sinceMs <= SAME_REQUEST_MS;
     for (const one of isTwice ? [first, next] : [first]) {
       this.remove(reply, one);
-      one.tally.addReply(now.monotonicMs - one.sinceMs, now);
-      if (outcome === 'callerError') one.tally.add(SLOT.errors, now);
-      if (outcome === 'failure') one.tally.addFailure(SLOT.errors, now);
-      else one.tally.succeed(now);
+      countReply(one, outcome, now);
     }
+  }
+
+  /** Whether a message to this subject is a reply, in time or late. */
+  expects(subject: string): boolean {
+    return this.isWaiting(subject) || (this.overdue.size > 0 && this.overdue.has(subject));
   }
 
   isWaiting(subject: string): boolean {
@@ -87,14 +101,32 @@ export class Requests implements Callers {
     this.nextSweepMs = now.monotonicMs + SWEEP_EVERY_MS;
     for (const [reply, first] of this.waiting)
       for (let one: Waiting | undefined = first; one; one = one.next) {
-        if (now.monotonicMs - one.sinceMs < UNANSWERED_MS) break;
+        if (now.monotonicMs - one.sinceMs < one.tally.patienceMs) break;
         this.remove(reply, one);
-        one.tally.addFailure(SLOT.unanswered, now);
+        one.tally.addUnanswered(now);
+        if (this.overdue.has(reply) || this.overdueBytes + costOf(reply) > MAX_OVERDUE_BYTES) continue;
+        this.overdue.set(reply, { ...one, next: undefined, last: undefined });
+        this.overdueBytes += costOf(reply);
       }
+    for (const [reply, { sinceMs }] of this.overdue)
+      if (now.monotonicMs - sinceMs > LATE_MS) this.forget(reply);
     for (const [reply, expiresMs] of this.lent) {
       if (expiresMs > now.monotonicMs) break;
       this.takeBack(reply);
     }
+  }
+
+  private answerLate(reply: string, outcome: Outcome, now: Moment): void {
+    const late = this.overdue.get(reply);
+    if (!late) return;
+    this.forget(reply);
+    late.tally.patienceMs = Math.min(2 * (now.monotonicMs - late.sinceMs), LATE_MS);
+    countReply(late, outcome, now);
+  }
+
+  private forget(reply: string): void {
+    this.overdue.delete(reply);
+    this.overdueBytes -= costOf(reply);
   }
 
   private remove(reply: string, { next, last }: Waiting): void {

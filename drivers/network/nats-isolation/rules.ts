@@ -140,7 +140,7 @@ const isOrdinary = (subject: string, { isInboxOnly }: Grant) =>
 const ownOrGranted = ({ inbox }: Grant) => `start with ${inbox} or be in nats.troupe.dev/publish`;
 
 /** The server reads field names in any case, and merges repeated ones, so this reads the text and not its value. */
-function deliverSubjectsIn(text: string): string[] {
+export function deliverSubjectsIn(text: string): string[] {
   // In valid JSON, quotes pair up as the pattern expects.
   JSON.parse(text);
   const found: string[] = [];

@@ -3,7 +3,7 @@ import { ackAddressOf } from '../../../messaging/nats/frames.ts';
 import { type Operation, ProtocolError, wrongArguments } from '../../../messaging/nats/scanner.ts';
 import type { Interest, Link, Loss, PodRecord } from './pod-record.ts';
 import type { Outcome } from './requests.ts';
-import { type Grant, isWiderThanGrant, readsBody, refusalOf } from './rules.ts';
+import { deliverSubjectsIn, type Grant, isWiderThanGrant, readsBody, refusalOf } from './rules.ts';
 import { type Moment, moment, SLOT } from './tally.ts';
 
 /** For all connections of a pod. The messages of further subscriptions count only for the pod. */
@@ -12,6 +12,7 @@ const SUBSCRIPTION_BYTES = 128;
 /** Enough to tell the sorts of acknowledgement apart. */
 const ACK_BYTES = 5;
 const PULL = /^\$JS\.(?:[^.]+\.)?(API\.CONSUMER\.MSG\.NEXT\.([^.]+)\.([^.]+))$/;
+const CREATE = /\.CONSUMER\.(?:DURABLE\.)?CREATE\.([^.]+)(?:\.([^.]+))?/;
 const SERVICE_ERROR = /\r\nNats-Service-Error(-Code)?:/i;
 const CALLER_ERROR = /\r\nNats-Service-Error-Code:[ \t]*4\d\d\b/i;
 const QUOTED = String.raw`"((?:[^"\\]|\\.)*)"`;
@@ -110,7 +111,7 @@ export class Session {
       return `Permissions Violation for Publish to "${subject}"${refusal.reason ? `: ${refusal.reason}` : ''}`;
     }
     if (subject.startsWith('$JS.')) this.countJetStream(message);
-    else if (requests.isWaiting(subject)) requests.answer(subject, outcomeOf(message), now);
+    else if (requests.expects(subject)) requests.answer(subject, outcomeOf(message), now);
     // A router has done its part once it has passed the request on.
     if (reply !== undefined && requests.isWaiting(reply) && !this.isOwn(reply) && grant.publish.test(subject))
       requests.answer(reply, 'success', now);
@@ -123,15 +124,24 @@ export class Session {
     if (pull && grant.publish.test(`$JS.${pull[1]}`))
       this.record.consumerOf(pull[2]!, pull[3]!, now, this.link);
     const address = ackAddressOf(subject);
+    if (!address && !pull && readsBody(subject)) this.countCreation(message);
     if (!address || !grant.publish.test(subject)) return;
     const tally = this.record.consumerOf(address.stream, address.consumer, now);
     const word = message.body(ACK_BYTES).toString('latin1');
     if (word.startsWith('-NAK')) tally.addFailure(SLOT.naks, now);
+    else if (word === '+WPI') tally.succeed(now);
     else if (word === '+TERM') tally.addFailure(SLOT.terms, now);
     else if (/^(\+ACK$|\+OK$|\+NXT|$)/.test(word)) {
       tally.add(SLOT.acks, now);
       tally.succeed(now);
     }
+  }
+
+  /** A push consumer that delivers to the inbox shows nothing else while its stream is empty. */
+  private countCreation(request: Operation): void {
+    const [, stream, name = '-'] = CREATE.exec(this.subject) ?? [];
+    if (stream && deliverSubjectsIn(request.body().toString()).some((one) => this.isOwn(one)))
+      this.record.consumerOf(stream, name, this.now, this.link);
   }
 
   private receive(message: Operation): void {

@@ -5,6 +5,7 @@ import {
   LATENCY_BOUNDS_MS,
   RECENT_MS,
   type RequestCounts,
+  UNANSWERED_MS,
 } from '../../../schemas/protocols/nats-traffic.ts';
 
 /** The place of each counter. The buckets of the latency follow. */
@@ -34,10 +35,14 @@ export interface Moment {
 export const moment = (): Moment => ({ epochMs: Date.now(), monotonicMs: performance.now() });
 
 export class Tally {
+  /** How long a request may wait for its reply. */
+  patienceMs = UNANSWERED_MS;
   private readonly counts: number[] = new Array(SLOTS).fill(0);
   /** The counts before the first change in each of the last periods. The oldest is first. */
   private marks: { atMs: number; counts: readonly number[] }[] = [];
   private nextMarkMs = 0;
+  /** The last row of unanswered requests, and the count of replies before it. */
+  private row = { length: 0, replies: 0 };
   private succeededAt: number | undefined;
   private failedAt: number | undefined;
   private readonly total: Tally | undefined;
@@ -67,6 +72,15 @@ export class Tally {
     this.add(slot, now);
     this.failedAt = now.epochMs;
     if (this.total) this.total.failedAt = now.epochMs;
+  }
+
+  get unansweredInRow(): number {
+    return this.row.replies === this.counts[SLOT.replies] ? this.row.length : 0;
+  }
+
+  addUnanswered(now: Moment): void {
+    this.row = { length: this.unansweredInRow + 1, replies: this.counts[SLOT.replies]! };
+    this.addFailure(SLOT.unanswered, now);
   }
 
   succeed(now: Moment): void {

@@ -85,6 +85,43 @@ test.each([
   expect(record.read().subscriptions).toMatchObject([{ errors: 1, ...times }]);
 });
 
+test('a late reply counts, and gives further requests of that subscription twice its time', () => {
+  const { record, send, receive } = connectionOf();
+  send('SUB a 1\r\n');
+  for (const reply of ['_INBOX.x', '_INBOX.y']) {
+    receive(request(reply));
+    advance(45_000);
+    send(publish(reply));
+  }
+  expect(record.read().subscriptions).toMatchObject([{ replies: 2, unanswered: 1, unansweredInRow: 0 }]);
+  receive(request('_INBOX.z'));
+  advance(90_000);
+  expect(record.read().subscriptions).toMatchObject([{ unanswered: 2, unansweredInRow: 1 }]);
+});
+
+test('a report of progress is a success, but no ack', () => {
+  const { record, send } = connectionOf();
+  send('PUB $JS.ACK.S.c.2.1.1.1.0 4\r\n+WPI\r\n');
+  expect(record.read().consumers).toMatchObject([{ acks: 0, succeededAt: Date.now() }]);
+});
+
+test.each([
+  [
+    'CREATE.S.c.orders.new',
+    { deliver_subject: '_INBOX.pod.a' },
+    [{ stream: 'S', consumer: 'c', isOpen: true }],
+  ],
+  ['DURABLE.CREATE.S.c', { deliver_subject: '_INBOX.pod.a' }, [{ consumer: 'c', isOpen: true }]],
+  ['CREATE.S', { deliver_subject: '_INBOX.pod.a' }, [{ stream: 'S', isOpen: true }]],
+  ['CREATE.S.c', { deliver_subject: 'back' }, []],
+  ['CREATE.S.c', {}, []],
+])('a new consumer is open only if it delivers to the inbox: %s %j', (verb, config, consumers) => {
+  const { record, send } = connectionOf();
+  const body = JSON.stringify({ config });
+  send(`PUB $JS.API.CONSUMER.${verb} ${body.length}\r\n${body}\r\n`);
+  expect(record.read().consumers).toMatchObject(consumers);
+});
+
 test('one reply answers a request that has reached two subscriptions', () => {
   const { record, send, receive } = connectionOf();
   send('SUB * 1\r\nSUB a q 2\r\n');

@@ -1,6 +1,7 @@
 // The cause for a pod whose container has exited, and cannot be created or started again.
-import { diagnoseLive } from '../../../schemas/diagnosis/diagnose.ts';
+
 import type { KubeObject } from '../../../schemas/object.ts';
+import { diagnoseLive } from '../../support/diagnose-live.ts';
 
 const metadata = { name: 'web', namespace: 'default', uid: 'u1' };
 const lastState = { terminated: { exitCode: 137, finishedAt: '2026-01-01T12:00:00Z' } };

@@ -4,7 +4,8 @@ import { type Cluster, startCluster } from 'troupe';
 import { explain } from '../../../client/causes.ts';
 import { Feed } from '../../../dashboard/server/feed.ts';
 import { runSeed } from '../../../lab/index.ts';
-import { diagnoseLive, isFailure } from '../../../schemas/diagnosis/diagnose.ts';
+import { isFailure } from '../../../schemas/diagnosis/diagnose.ts';
+import { diagnoseLive } from '../../support/diagnose-live.ts';
 import { natsObject } from '../../support/jetstream-objects.ts';
 import { troupeScenario } from '../../support/troupe-scenario.ts';
 

@@ -1,6 +1,6 @@
 // The NATS traffic of pods, scripted on simulated nodes: what `troupe top` shows, and what `troupe why`, a failed wait
 // and the dashboard conclude.
-import { type Cluster, startCluster } from 'troupe';
+import { type Cluster, startCluster, TroupeError } from 'troupe';
 import { command as rollout } from '../../../cli/commands/rollout.ts';
 import { command as top } from '../../../cli/commands/top.ts';
 import { command as why } from '../../../cli/commands/why.ts';
@@ -222,6 +222,22 @@ test.each<[string, Script]>([
 ])('why is quiet for %s', async (_, given) => {
   script = given;
   expect(await run(why, ['deployment/prices'])).toBe('Deployment default/prices has no problem.\n');
+});
+
+test('why says that it could not read the traffic', async () => {
+  script = () => {
+    throw new Error('the proxy does not run');
+  };
+  expect(await run(why, ['deployment/prices'])).toBe(
+    'Deployment default/prices has no problem.\nThe NATS traffic of 2 pods is unknown: their nodes did not report it.\n',
+  );
+  const forbidden = new TroupeError('FORBIDDEN', 'no');
+  const usage = jest.spyOn(cluster, 'usage').mockRejectedValue(forbidden);
+  const [{ metadata }] = (await cluster.list('pods', { labelSelector: 'app=prices' })).items as any;
+  const texts = [await run(why, [metadata.name]), await run(why, ['deployment/plain'])];
+  usage.mockRestore();
+  expect(texts[0]).toContain('1 pod is unknown: you may not list pods in the group metrics.k8s.io.');
+  expect(texts[1]).toBe('Deployment default/plain has no problem.\n');
 });
 
 test('a failed wait and the dashboard name the problem, and the dashboard forgets it once it is mended', async () => {
