@@ -15,6 +15,7 @@ interface GatedPod {
   readonly uid: string;
   readonly pod: Pod;
   readonly checkpoint: PodCheckpoint;
+  readonly volumes: { readonly natsIdentity: { readonly isIsolated: boolean | undefined } };
   runningContainerId(name: string): string | undefined;
   updateCheckpoint(change: Partial<PodCheckpoint>): Promise<void>;
   changed(): void;
@@ -47,10 +48,17 @@ export function subscribedGateOf(worker: GatedPod): ConditionValue | undefined {
       'NoNatsIdentity',
       `${account} declared no NATS identity when the pod started: annotate it, and replace the pod`,
     );
-  if (isExempt(annotations))
+  // A pod connects as it did when it started, whatever its account declares now.
+  const { isIsolated } = worker.volumes.natsIdentity;
+  if (!isIsolated && isExempt(annotations))
     return closed(
       'NotIsolated',
       `${account} is exempt from isolation, so the node sees no subscription: use a readiness probe`,
+    );
+  if (isIsolated === false)
+    return closed(
+      'NotIsolated',
+      'it started without the NATS proxy, so the node sees no subscription: replace the pod',
     );
   // No program runs on a simulated node.
   if (runs !== undefined && !node.natsIdentities) return { status: 'True', reason: 'Simulated' };

@@ -59,7 +59,7 @@ export class PodNatsIdentity {
   /** Whether a host has issued a credential, which shows that the account has an identity. */
   private isDeclared = false;
   /** Undefined until the files exist. */
-  private isIsolated: boolean | undefined;
+  isIsolated: boolean | undefined;
   private address: Address | undefined;
   /** The real credential of an isolated pod. */
   private kept: PodCredential | undefined;

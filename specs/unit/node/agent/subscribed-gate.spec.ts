@@ -1,4 +1,5 @@
 // The readiness gate for NATS subscriptions, on an agent whose proxy the spec plays.
+import { subscribedGateOf } from '../../../../actors/node/agent/pod/subscribed-gates.ts';
 import { SUBSCRIBED } from '../../../../schemas/pod/subscribed-gate.ts';
 import { HAS_NATS_IDENTITY } from '../../../../schemas/protocols/nats-identity.ts';
 import type { PodTraffic } from '../../../../schemas/protocols/nats-traffic.ts';
@@ -83,6 +84,24 @@ test('the gate opens although the notice of the proxy was lost', async () => {
   natsRelay.traffic.mockResolvedValue(new Map([['uid-web', podTraffic(SERVING)]]));
   await clock.advance(5_100);
   expect(gate()).toBe('True');
+});
+
+test.each([
+  [false, 'true', 'NotIsolated'],
+  [true, 'true', 'NotSubscribed'],
+  [true, 'false', 'NotSubscribed'],
+  [undefined, 'false', 'NotIsolated'],
+])('a pod that uses the proxy (%s) with isolated: %s has the reason %s', (isIsolated, declared, reason) => {
+  const pod = aPod('web', {}, { readinessGates: [{ conditionType: SUBSCRIBED }] });
+  const annotations = { [HAS_NATS_IDENTITY]: 'true', 'nats.troupe.dev/isolated': declared };
+  const worker: any = {
+    pod: { ...pod, metadata: { annotations } },
+    node: { natsIdentities: {} },
+    checkpoint: {},
+    volumes: { natsIdentity: { isIsolated } },
+    runningContainerId: () => 'id',
+  };
+  expect(subscribedGateOf(worker)?.reason).toBe(reason);
 });
 
 test('a failed reading is repeated', async () => {
