@@ -19,9 +19,7 @@ const agents = new Set<Socket>();
 const calls: ProxyCalls = {
   admit: (uid, credential) => proxy.admit(uid, credential),
   release: (uid) => proxy.release(uid),
-  retain(uids) {
-    for (const uid of proxy.traffic().keys()) if (!uids.includes(uid)) proxy.release(uid);
-  },
+  retain: (uids) => proxy.retain(uids),
   listen: () => listeners.open(podCIDR, Number(port), (socket) => proxy.serve(socket)),
   closeConnections: (uid, openAt) => void proxy.closeConnections(uid, openAt),
   traffic: () => [...proxy.traffic()],

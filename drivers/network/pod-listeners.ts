@@ -7,6 +7,8 @@ import { gatewayAddress } from '../../schemas/pod-gateway.ts';
 
 const MAX_CONNECTIONS = 4_096;
 const MAX_POD_CONNECTIONS = 256;
+/** Half of all connections are reserved, so that each of a node's 256 addresses can have this many. */
+const RESERVED_CONNECTIONS = 8;
 
 type Serve = (socket: Socket) => unknown;
 
@@ -49,7 +51,8 @@ export class PodListeners {
     const source = socket.remoteAddress ?? '';
     socket.on('error', () => {});
     const open = [...this.sockets.values()].filter((other) => other === source).length;
-    if (!isOnThisNode(source, podCIDR) || open >= MAX_POD_CONNECTIONS) return void socket.destroy();
+    const limit = this.sockets.size < MAX_CONNECTIONS / 2 ? MAX_POD_CONNECTIONS : RESERVED_CONNECTIONS;
+    if (!isOnThisNode(source, podCIDR) || open >= limit) return void socket.destroy();
     this.sockets.set(socket, source);
     socket.on('close', () => this.sockets.delete(socket));
     serve(socket);

@@ -10,10 +10,12 @@ import type { Upstream } from './upstream.ts';
 
 /** How long one side may take to read what was sent to it, after the other has closed. */
 const LINGER_MS = 5_000;
-/** For the unfinished lines, headers and consumer configurations of all connections of a pod. */
+/** For the unfinished lines, headers, consumer configurations and unread refusals of all connections of a pod. */
 const MAX_HELD_MIB = 16;
 /** A connection that holds less is not closed for what the others hold. */
 const SMALL_BYTES = 65_536;
+/** What a socket keeps for each queued write, besides its bytes. */
+const WRITE_BYTES = 192;
 
 export interface Login {
   readonly record: PodRecord;
@@ -41,8 +43,8 @@ export class Connection {
   private record: PodRecord | undefined;
   private session: Session | undefined;
   private heldBytes = 0;
-  /** Whether the pod has yet to read the proxy's own errors. */
-  private hasRefused = false;
+  /** The proxy's own errors that the pod has yet to read. */
+  private refusedBytes = 0;
 
   constructor(pod: Socket, { socket: server, info }: Upstream, gate: Gate) {
     this.pod = pod;
@@ -81,8 +83,9 @@ export class Connection {
     }
     const refusal = this.session.fromPod(operation);
     if (refusal === undefined) return true;
-    this.hasRefused = true;
-    this.fromServer.insert(errorLine(refusal));
+    const error = errorLine(refusal);
+    this.refusedBytes += error.length + WRITE_BYTES;
+    this.fromServer.insert(error);
     return false;
   }
 
@@ -110,23 +113,32 @@ export class Connection {
     server.uncork();
     if (failure === undefined) this.regulate();
     else this.end({ by: 'node', reason: failure });
+    // It would keep its unread refusals while it lingers.
+    if (failure !== undefined && this.refusedBytes > SMALL_BYTES) pod.destroy();
   }
 
   /** The pod's writes wait for its reads only after a refusal, because a client may read only when it has written. */
   private regulate(): void {
     const { pod, server } = this;
     const isPodBehind = isFull(pod);
-    this.hasRefused &&= isPodBehind || this.fromServer.insertedBytes > 0;
+    if (this.refusedBytes > 0 && !isPodBehind && this.fromServer.insertedBytes === 0) {
+      this.refusedBytes = 0;
+      this.countHeld();
+    }
     setPaused(server, isPodBehind);
-    setPaused(pod, isFull(server) || this.hasRefused);
+    setPaused(pod, isFull(server) || this.refusedBytes > 0);
+  }
+
+  private countHeld(): void {
+    if (!this.record) return;
+    const heldBytes = this.fromPod.heldBytes + this.refusedBytes;
+    this.record.heldBytes += heldBytes - this.heldBytes;
+    this.heldBytes = heldBytes;
   }
 
   private limitHeld(): void {
-    const { record } = this;
-    if (!record) return;
-    record.heldBytes += this.fromPod.heldBytes - this.heldBytes;
-    this.heldBytes = this.fromPod.heldBytes;
-    if (this.heldBytes > SMALL_BYTES && record.heldBytes > MAX_HELD_MIB * 2 ** 20)
+    this.countHeld();
+    if (this.record && this.heldBytes > SMALL_BYTES && this.record.heldBytes > MAX_HELD_MIB * 2 ** 20)
       throw new ProtocolError(`the node buffers at most ${MAX_HELD_MIB} MiB of headers for a pod`);
   }
 

@@ -114,6 +114,12 @@ export class IsolationProxy {
     this.records.delete(pod);
   }
 
+  /** Releases all other pods. */
+  retain(pods: readonly string[]): void {
+    const kept = new Set(pods);
+    for (const pod of this.records.keys()) if (!kept.has(pod)) this.release(pod);
+  }
+
   /** Serves one connection of a pod. Never rejects. */
   async serve(socket: Socket): Promise<void> {
     const upstream = await this.dial();
