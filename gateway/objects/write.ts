@@ -89,6 +89,7 @@ export async function replaceObject(
   target: Target,
 ): Promise<JsonResponse> {
   const { body, json } = await readBodyObject(request, target);
+  checkName(body.metadata?.name, target.id.name);
   const args = {
     body: withoutZeroVersion(body),
     json,
@@ -110,6 +111,15 @@ export async function replaceObject(
       201,
     );
   }
+}
+
+/** Errors: `BAD_REQUEST`, with kube-apiserver's wording. */
+function checkName(given: string | undefined, name: string): void {
+  if (given === name) return;
+  const text = given
+    ? `(${given}) does not match the name on the URL (${name})`
+    : `(${name} based on URL) was undeterminable: name must be provided`;
+  throw new TroupeError('BAD_REQUEST', `the name of the object ${text}`);
 }
 
 /** As in Kubernetes, the version "0" counts as none. */

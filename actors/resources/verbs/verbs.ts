@@ -84,7 +84,7 @@ export function* performVerb(request: VerbRequest, context: VerbContext): Admiss
     const patch = subresource
       ? statusPartOf({ ...merge, status: merge.status ?? {} }, context.definition.kind)
       : merge;
-    const wanted = mergePatch(current.object, patch) as KubeObject;
+    const wanted = withRequestNamespace(mergePatch(current.object, patch) as KubeObject, context);
     return yield* (subresource ? updateStatus : update)(wanted, request, context);
   }
   const document = documentOf(body, context);
@@ -279,22 +279,28 @@ function documentOf(body: unknown, context: VerbContext): KubeObject {
   const { id, definition } = context;
   const given = body as Partial<KubeObject>;
   if (given.kind !== undefined && given.kind !== definition.kind.kind) {
-    const text = `the kind of the object (${given.kind}) does not match the subject (${definition.kind.kind})`;
+    const text = `the kind of the object (${given.kind}) does not match the kind of the request (${definition.kind.kind})`;
     throw new TroupeError('BAD_REQUEST', text);
   }
   const metadata = { ...(given.metadata ?? {}), name: given.metadata?.name ?? id.name } as ObjectMeta;
-  if (definition.kind.namespaced) metadata.namespace ??= id.namespace;
-  else delete metadata.namespace;
+  if (!definition.kind.namespaced) delete metadata.namespace;
+  else if ((metadata.namespace ?? '') === '') metadata.namespace = id.namespace;
   if (metadata.name !== id.name) {
-    const message = `the name of the object (${metadata.name}) does not match the name on the subject (${id.name})`;
+    const message = `the name of the object (${metadata.name}) does not match the name of the request (${id.name})`;
     throw new TroupeError('BAD_REQUEST', message);
   }
   if ((metadata.namespace ?? '') !== id.namespace) {
     const own = metadata.namespace ?? '';
-    const text = `the namespace of the object (${own}) does not match the namespace on the subject`;
+    const text = `the namespace of the object (${own}) does not match the namespace of the request`;
     throw new TroupeError('BAD_REQUEST', `${text} (${id.namespace})`);
   }
   return { ...given, metadata } as KubeObject;
+}
+
+/** As in Kubernetes, a patch that empties or removes the namespace leaves it as it is. */
+function withRequestNamespace(object: KubeObject, { id: { namespace } }: VerbContext): KubeObject {
+  if (namespace === '' || (object.metadata?.namespace ?? '') !== '') return object;
+  return { ...object, metadata: { ...object.metadata, namespace } };
 }
 
 function stripServerMetadata(object: KubeObject): KubeObject {

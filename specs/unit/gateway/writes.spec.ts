@@ -293,3 +293,24 @@ test('strict validation rejects an unknown field in the metadata of an embedded 
   expect((await create({ lables: {} })).message).toContain('unknown field "template.metadata.lables"');
   expect((await create({ namespace: 'b' })).template.metadata).toEqual({ namespace: 'b' });
 });
+
+test('an empty namespace in a body is the namespace of the URL', async () => {
+  const path = `${CORE}/configmaps/unplaced`;
+  const metadata = { name: 'unplaced', namespace: '' };
+  const body = (a: string) => object('ConfigMap', '', { metadata, data: { a } });
+  const stored = (a: string) => ({ metadata: { namespace: 'default' }, data: { a } });
+  expect(await send('POST', `${CORE}/configmaps`, body('1'))).toMatchObject(stored('1'));
+  expect(await send('PUT', path, body('2'))).toMatchObject(stored('2'));
+  expect(await send('PATCH', path, body('3'), 'application/merge-patch+json')).toMatchObject(stored('3'));
+  expect(await patch(path, body('4'))).toMatchObject(stored('4'));
+  expect(await apply(`${path}?fieldManager=a&force=true`, body('5'))).toMatchObject(stored('5'));
+});
+
+test.each([
+  [undefined, 'the name of the object (named based on URL) was undeterminable: name must be provided'],
+  ['other', 'the name of the object (other) does not match the name on the URL (named)'],
+])('rejects a PUT whose body has the name %s', async (name, message) => {
+  await send('POST', `${CORE}/configmaps`, object('ConfigMap', 'named', {}));
+  const body = object('ConfigMap', '', { metadata: { name } });
+  expect(await send('PUT', `${CORE}/configmaps/named`, body)).toMatchObject({ code: 400, message });
+});
