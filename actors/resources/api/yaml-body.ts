@@ -1,4 +1,5 @@
 // Converts a YAML request body to JSON, so that everything behind the API reads one format.
+import { isUtf8 } from 'node:buffer';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { Message, World } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -47,6 +48,11 @@ export function withPacedJsonBody(
 }
 
 function isJson(data: Uint8Array): boolean {
+  if (!isUtf8(data)) {
+    // YAML may be UTF-16.
+    if (data[0] !== OPENING_BRACE) return false;
+    throw new TroupeError('BAD_REQUEST', 'the request body is not valid UTF-8');
+  }
   if (data[0] === OPENING_BRACE) return true;
   try {
     decode(data);

@@ -146,3 +146,14 @@ test('pages a list that exceeds one message, and the client joins the pages', as
   expect(items.map((pod) => pod.metadata.name)).toEqual(names);
   expect(metadata.continue).toBeUndefined();
 });
+
+test.each(['', ' '])('rejects a JSON body that is not UTF-8, after %j', async (start) => {
+  const { world, client } = await started();
+  const id = { plural: 'configmaps', namespace: 'default', name: 'menu' };
+  const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'menu' }, data: { a: 'café' } };
+  const body = Buffer.from(start + JSON.stringify(object), 'latin1');
+  const request = world.network.bus('latin').request(subjects.api('create', id), body, { timeoutMs: 30_000 });
+  const { data } = await world.clock.until(request);
+  expect(decode(data)).toMatchObject({ code: 400, message: expect.stringContaining('not valid UTF-8') });
+  await expect(world.clock.until(client.get('configmaps', 'menu'))).rejects.toThrow('not found');
+});
