@@ -113,10 +113,6 @@ class SelectorParser {
   private valueList(): string[] {
     const open = this.next();
     if (open.text !== '(') this.expected(open, "'('", ' ');
-    if (this.peek().text === ')') {
-      this.next();
-      return [];
-    }
     const values = [this.listValue()];
     for (;;) {
       const token = this.next();

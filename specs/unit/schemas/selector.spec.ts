@@ -37,6 +37,9 @@ test.each([
   ['a notin (x)', {}, true],
   ['a notin (x,y)', { a: 'y' }, false],
   ['a in (x,)', { a: '' }, true],
+  ['a in ()', { a: '' }, true],
+  ['a in ()', {}, false],
+  ['a notin ()', { a: '' }, false],
   ['a=', { a: '' }, true],
   ['a>4', { a: '5' }, true],
   ['a>4', { a: 'five' }, false],
@@ -55,7 +58,6 @@ test.each([
   ['a b', "found 'b', expected: in, notin, =, ==, !=, gt, lt"],
   ['!', "found '', expected: identifier"],
   ['a=(', "found '(', expected: identifier"],
-  ['a in ()', "values: Invalid value: []: for 'in', 'notin' operators, values set can't be empty"],
   ['a>x', `values[0]: Invalid value: "x": for 'Gt', 'Lt' operators, the value must be an integer`],
 ])('rejects the selector %s', (text, reason) => {
   expect(parseFailure(text)).toBe(`BAD_REQUEST unable to parse requirement: ${reason}`);
