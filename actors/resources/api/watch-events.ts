@@ -47,8 +47,9 @@ export function changeType(wasIn: boolean, isIn: boolean): ChangeType | undefine
   return wasIn ? 'DELETED' : undefined;
 }
 
+/** As in Kubernetes, `DELETED` has the last object that the watch selected, with the version of the change. */
 export function watchEventObject({ now, before, revision }: Change, type: ChangeType): KubeObject {
-  if (type === 'DELETED') return withResourceVersion((now ?? before)!.record.object, revision);
+  if (type === 'DELETED') return withResourceVersion(before!.record.object, revision);
   return presentRecord(now!.record, now!.revision);
 }
 

@@ -13,6 +13,7 @@ import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Change, PastChange, View, ViewEntry } from '../../runtime/index.ts';
+import { withResourceVersion } from '../definition/stored-objects.ts';
 import { changesSince } from '../history/view-history.ts';
 import { shownEntry } from '../upgrades/shown-records.ts';
 import { truncateWarnings } from '../verbs/result-headers.ts';
@@ -253,14 +254,20 @@ class WatchSender {
     if (!this.isOpen) return;
     const { kind, criteria } = this.request;
     const filtersConverted = type !== 'BOOKMARK' && criteria.convertedFields !== undefined;
-    let wasIn = false;
+    let previous: KubeObject | undefined;
     if (filtersConverted && before && type !== 'ADDED')
-      this.conversionQueue?.push(before, (result) => (wasIn = matchesConverted(result, criteria)));
+      this.conversionQueue?.push(before, (result) => {
+        if (matchesConverted(result, criteria)) previous = result;
+      });
     const publish = (result: KubeObject) => {
       const sent = filtersConverted
-        ? changeType(wasIn, type !== 'DELETED' && matchesConverted(result, criteria))
+        ? changeType(previous !== undefined, type !== 'DELETED' && matchesConverted(result, criteria))
         : type;
-      if (sent) this.publish(sent, (forGateway) => encodeEvent(sent, result, kind, forGateway));
+      const shown =
+        sent === 'DELETED' && previous
+          ? withResourceVersion(previous, Number(result.metadata.resourceVersion))
+          : result;
+      if (sent) this.publish(sent, (forGateway) => encodeEvent(sent, shown, kind, forGateway));
     };
     if (this.conversionQueue) this.conversionQueue.push(object, publish);
     else publish(object);

@@ -57,3 +57,28 @@ test('a watch from resourceVersion "0" starts with the current state', async () 
   const { heard: received } = await watched({ resourceVersion: '0' });
   expect(received).toEqual(['BOOKMARK ']);
 });
+
+test('an object that leaves the selector is DELETED with its previous labels and the new version', async () => {
+  const world = new KernelWorld();
+  await world.host('h1');
+  const client = world.client();
+  const label = (app: string) =>
+    world.clock.until(client.patch('pods', 'web', { metadata: { labels: { app } } }));
+  await world.clock.until(client.create(podNamed('web')));
+  const { resourceVersion } = (await label('old')).metadata;
+  const deletions = async (name: string) => {
+    const headers = { [HEADER.options]: JSON.stringify({ labelSelector: 'app=old', resourceVersion }) };
+    const stream = world.network
+      .bus(name)
+      .stream(subjects.api('watch', all), encode({}), { idleMs: 0, headers });
+    for await (const { data } of stream) {
+      const { type, object } = decode(data) as any;
+      if (type === 'DELETED') return object.metadata;
+    }
+  };
+  const live = deletions('live');
+  await world.clock.advance(100);
+  const expected = { labels: { app: 'old' }, resourceVersion: (await label('new')).metadata.resourceVersion };
+  expect(await world.clock.until(live)).toMatchObject(expected);
+  expect(await world.clock.until(deletions('resumed'))).toMatchObject(expected);
+});

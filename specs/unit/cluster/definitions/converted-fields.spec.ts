@@ -62,13 +62,15 @@ test('field selectors apply to the objects that a conversion webhook returns', a
   await set('a', { cm: 2 });
   await set('c', { cm: 4 });
   await set('b', { metadata: { labels: { x: 'y' } } });
-  await set('b', { cm: 5 });
+  const { resourceVersion } = (await set('b', { cm: 5 })).value.metadata;
   await api.request('DELETE', `${v2}/c`);
   await api.request('DELETE', `${v2}?fieldSelector=cm%3D2`);
   const events: string[] = [];
   while (!events.includes('DELETED a')) {
     const { type, object } = (await watch.next()).value;
     if (type !== 'BOOKMARK') events.push(`${type} ${object.metadata.name}`);
+    if (type === 'DELETED' && object.metadata.name === 'b')
+      expect(object).toMatchObject({ cm: 2, metadata: { resourceVersion } });
   }
   await watch.return?.();
   expect(events).toEqual(['ADDED a', 'MODIFIED b', 'DELETED b', 'DELETED a']);
