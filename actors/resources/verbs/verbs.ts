@@ -279,7 +279,7 @@ function documentOf(body: unknown, context: VerbContext): KubeObject {
   const { id, definition } = context;
   const given = body as Partial<KubeObject>;
   if (given.kind !== undefined && given.kind !== definition.kind.kind) {
-    const text = `the kind of the object (${given.kind}) does not match the kind of the request (${definition.kind.kind})`;
+    const text = `the kind of the object (${given.kind}) does not match the request (${definition.kind.kind})`;
     throw new TroupeError('BAD_REQUEST', text);
   }
   const metadata = { ...(given.metadata ?? {}), name: given.metadata?.name ?? id.name } as ObjectMeta;
