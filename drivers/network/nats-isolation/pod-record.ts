@@ -42,7 +42,7 @@ const textOf = (bytes: string) => Buffer.from(bytes, 'latin1').toString('utf8', 
 export class PodRecord {
   readonly total = new Tally();
   readonly requests = new Requests();
-  /** The bytes that the pod's connections keep of unfinished operations and unread refusals, and of their subscriptions. */
+  /** The bytes that the pod's connections keep of unfinished operations, unread refusals and subscriptions. */
   heldBytes = 0;
   subscriptionBytes = 0;
   private readonly since = Date.now();
