@@ -459,7 +459,8 @@ resolver_preload { ${accounts.map(([key, jwt]) => `${key.getPublicKey()}: "${jwt
     await startPod('echo', 'echo');
     const caller = await program('outside --publish echo');
     const first = await until('the pod connects', () => asPod('echo').catch(() => undefined));
-    expect(String(await first.closed())).toMatch(/expired/i);
+    // The proxy closes it before the server reports that the credential has expired.
+    expect(await first.closed()).toBeUndefined();
     await until('the renewed credential replies', async () => {
       const renewed = await asPod('echo');
       renewed.subscribe('echo', { callback: (_, request) => void request.respond(request.data) });
