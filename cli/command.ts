@@ -26,6 +26,8 @@ export interface CommandRow {
   readonly name: string;
   /** One line for `troupe --help`. */
   readonly summary: string;
+  /** The command loads the schemas of a cluster's kinds itself, if it needs them. Otherwise they load first. */
+  readonly defersSchemas?: true;
   readonly load: () => Promise<{ readonly command: CommandDefinition }>;
 }
 

@@ -2,7 +2,8 @@
 
 import { type Client, kindNamed } from '../client/index.ts';
 import { hasCode } from '../schemas/errors.ts';
-import { BUILT_IN, exactPlural, isSharedName, type Kind, type KindTable } from '../schemas/kinds.ts';
+import type { Kind } from '../schemas/kind.ts';
+import { BUILT_IN, exactPlural, isSharedName, type KindTable } from '../schemas/kind-table.ts';
 import { errorText, UsageError, withOneLine } from './errors.ts';
 import type { Session } from './session.ts';
 import { suggestionText } from './suggestions.ts';
@@ -25,12 +26,13 @@ export async function discoverSelections(
   args: readonly string[],
   verb: string,
 ): Promise<Selection[]> {
+  return parseSelections(args, verb, await kindsFor(session, kindWordsOf(args)));
+}
+
+/** The names of kinds and categories in the arguments. */
+export function kindWordsOf(args: readonly string[]): string[] {
   const typed = args.filter((arg) => arg.includes('/')).map((arg) => arg.split('/')[0]!);
-  return parseSelections(
-    args,
-    verb,
-    await kindsFor(session, typed.length > 0 ? typed : (args[0] ?? '').split(',')),
-  );
+  return typed.length > 0 ? typed : (args[0] ?? '').split(',');
 }
 
 export function parseSelections(args: readonly string[], verb: string, table = BUILT_IN): Selection[] {

@@ -135,6 +135,7 @@ async function declareProgram(
     configureCommand(command, world);
     // Only the invoked command is loaded. The others are registered by name.
     if (!argv.includes(row.name)) continue;
+    if (!row.defersSchemas) await import('../schemas/built-in-kinds.ts');
     const { command: definition } = await row.load();
     definition.declare(command);
     if (definition.takesDirectory) command.option('--directory <path>', DIRECTORY_HELP);

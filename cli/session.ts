@@ -1,9 +1,6 @@
 // The context that every command receives: standard streams, global options and the cluster connection. A session opens
 // at most one connection, and closes it.
 
-// Commands read the columns and schemas of the kinds that the client finds.
-import { printableLine } from './print/printable.ts';
-import '../schemas/built-in-kinds.ts';
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Client, DEFAULT_NAMESPACE } from '../client/index.ts';
@@ -16,6 +13,7 @@ import type { EmbeddedCluster } from './embedded-cluster.ts';
 import { UsageError } from './errors.ts';
 import type { Io } from './io.ts';
 import { chooseLocalStore } from './local-store.ts';
+import { printableLine } from './print/printable.ts';
 import { parseDuration } from './print/time.ts';
 
 /** An open connection to a cluster. */

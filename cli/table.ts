@@ -41,6 +41,7 @@ export const COMMANDS: readonly CommandRow[] = [
   {
     name: 'get',
     summary: 'Display one or many resources',
+    defersSchemas: true,
     load: () => import('./commands/get.ts'),
   },
   {

@@ -1,5 +1,5 @@
 // Finds kinds by name or by an object's type. A cluster's kinds have only their names and scopes here, until it
-// registers their schemas. Code that `troupe/actors` loads imports this file, and other code imports kinds.ts.
+// registers their schemas. Code that `troupe/actors` or `troupe get` loads imports this file, and other code kinds.ts.
 
 import { bulkOperationKind } from './bulk-operation.ts';
 import { CLUSTER_KIND_NAMES } from './cluster-kind-names.ts';

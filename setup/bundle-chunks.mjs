@@ -6,24 +6,21 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 
 const CLI = ['cli/run.ts', 'cli/world.ts'];
+const WITH_SCHEMAS = [...CLI, 'schemas/built-in-kinds.ts'];
 
 /** The modules that each process loads with `import()` at its start. */
 const STARTS = {
   get: [...CLI, 'cli/commands/get.ts'],
-  up: [...CLI, 'cli/commands/up.ts'],
+  up: [...WITH_SCHEMAS, 'cli/commands/up.ts'],
   supervisor: ['cli/up/supervisor-process.ts'],
-  host: [...CLI, 'cli/commands/host.ts', 'daemon/gateway/open.ts'],
-  node: [...CLI, 'cli/commands/node.ts'],
+  host: [...WITH_SCHEMAS, 'cli/commands/host.ts', 'daemon/gateway/open.ts'],
+  node: [...WITH_SCHEMAS, 'cli/commands/node.ts'],
 };
 
 /** Commands that share a few chunks with a host or an agent. Those get a file apart from that process's others. */
 const CLIENTS = 'actor apply cp create delete describe exec image rollout why'
   .split(' ')
   .map((name) => `cli/commands/${name}.ts`);
-
-/** Bundled CommonJS dependencies call `require`. */
-export const REQUIRE =
-  "import { createRequire as requireAt } from 'node:module'; const require = requireAt(import.meta.url);";
 
 /** The files share their own table, because `troupe sim` removes entries from Node's when it reloads users' modules. */
 const LOADER = `const __files = (globalThis[Symbol.for("troupe.chunks")] ??= {});
@@ -35,7 +32,7 @@ const IMPORT = /\bimport(?:([\s{*][\w$\s,{}*]*?)from)?"([^"\n]+)";/g;
 const DYNAMIC_IMPORT = /\bimport\(\s*"\.\/([^"]+)"\s*\)/g;
 const EXPORT = /\bexport\{([^}]*)\};\s*$/;
 
-/** Writes the result of a build with `write: false`. The outputs of `programs`, which Node starts, stay ES modules. */
+/** Writes the result of a build with `write: false`. The outputs of `programs`, which Node starts, keep their files. */
 export function writeChunks(root, { metafile, outputFiles }, programs) {
   rejectLiveBindings(root, metafile, outputFiles);
   const outputs = new Map(Object.entries(metafile.outputs).map(([path, one]) => [basename(path), one]));
@@ -47,7 +44,7 @@ export function writeChunks(root, { metafile, outputFiles }, programs) {
     const [hashbang] = /^(#!.*\n)?/.exec(text);
     const code = replaceImports(text.slice(hashbang.length), name, outputs.get(name), load);
     if (programs.includes(outputs.get(name).entryPoint)) {
-      files.set(path, `${hashbang}${REQUIRE}\nconst __dirname = import.meta.dirname;\n${LOADER}\n${code}`);
+      files.set(path, `${hashbang}"use strict";\n${LOADER}\n${asProgram(code)}`);
     } else {
       const file = join(dirname(path), fileOf(name));
       files.set(file, (files.get(file) ?? `"use strict";\n${LOADER}\n${ONCE}\n`) + asFunction(name, code));
@@ -55,6 +52,8 @@ export function writeChunks(root, { metafile, outputFiles }, programs) {
   }
   mkdirSync(dirname(outputFiles[0].path), { recursive: true });
   for (const [path, text] of files) writeFileSync(path, text);
+  // Node then starts a program without its loader of ES modules.
+  writeFileSync(join(dirname(outputFiles[0].path), 'package.json'), '{ "type": "commonjs" }\n');
 }
 
 /** Every name has the hash of the build, so that a process that outlives an upgrade cannot mix two versions. */
@@ -70,12 +69,16 @@ function assignFiles(outputs) {
     return loaded;
   };
   const starts = Object.entries(STARTS).map(([start, modules]) => ({ start, loaded: loadedBy(modules) }));
+  const ofSchemas = loadedBy(WITH_SCHEMAS);
   const ofClients = loadedBy(CLIENTS);
   // These load before the compile cache is on, so they share no file with others.
   const first = outputs.get('main.js').imports.filter(({ kind }) => kind === 'import-statement');
   return (name) => {
     if (first.some(({ path }) => basename(path) === name)) return `main-${hash}.cjs`;
     const users = starts.filter(({ loaded }) => loaded.has(name)).map(({ start }) => start);
+    // The supervisor's few schemas go in the file that every process loads.
+    if (ofSchemas.has(name) && !users.includes('get'))
+      return `${users.includes('supervisor') ? Object.keys(STARTS).join('-') : 'schemas'}-${hash}.cjs`;
     if (ofClients.has(name) && users.length > 0 && !users.includes('get'))
       return `clients-${users.includes('node') ? 'node' : 'host'}-${hash}.cjs`;
     return `${users.join('-') || basename(name, '.js')}-${hash}.cjs`;
@@ -107,6 +110,13 @@ function replaceImports(text, name, { imports }, load) {
 function asFunction(name, code) {
   const members = (EXPORT.exec(code)?.[1] ?? '').replace(/([\w$]+)\s+as\s+([\w$]+)/g, '$2:$1');
   return `exports["${name}"]=__once((function(){\n${code.replace(EXPORT, '')}\nreturn{${members}}}));\n`;
+}
+
+/** As with an ES module, the exit code is 13 if the process runs out of work during a top-level `await`. */
+function asProgram(code) {
+  return `const __unsettled = () => { process.exitCode ??= 13; };
+process.on("beforeExit", __unsettled);
+(async function(){\n${code}\n})().then(() => process.off("beforeExit", __unsettled));\n`;
 }
 
 /** An importer copies a chunk's exports, which is right only if none is assigned later. */

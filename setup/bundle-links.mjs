@@ -51,7 +51,7 @@ export function links(namespace, filter, linkOf) {
 /** A plugin for the modules of Node.js that are slow to load, and that most commands import but do not call. */
 export const DEFERRED_BUILT_INS = links(
   'built-in',
-  /^node:(child_process|dns|tls)$/,
+  /^node:(child_process|dns|fs\/promises|os|tls)$/,
   ({ path: name, kind }) =>
     kind === 'dynamic-import' ? undefined : { name, code: deferredLink(`require('${name}')`) },
 );

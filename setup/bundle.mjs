@@ -3,7 +3,7 @@
 // See docs/decisions/0045-bundling.md.
 import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { REQUIRE, writeChunks } from './bundle-chunks.mjs';
+import { writeChunks } from './bundle-chunks.mjs';
 import { copyDeclarations } from './bundle-declarations.mjs';
 import { bundleLibrary } from './bundle-library.mjs';
 import { licenses } from './bundle-licenses.mjs';
@@ -18,6 +18,13 @@ const SHARED = { bundle: true, platform: 'node', target: 'node20', logLevel: 'wa
  * because Node prints the line of an uncaught error.
  */
 const COMPACT = { minifyWhitespace: true, lineLimit: 200, legalComments: 'none' };
+
+/** A CommonJS file has no `import.meta`, so any other use fails the build. */
+const WITHOUT_IMPORT_META = {
+  define: { 'import.meta.dirname': '__dirname' },
+  supported: { 'import-meta': false },
+  logOverride: { 'empty-import-meta': 'error' },
+};
 
 /** Example programs that import Troupe's internal modules, by their names in dist/bin. */
 const EXAMPLES = { 'csi-loop': 'examples/csi-loop/driver' };
@@ -111,7 +118,13 @@ async function bundlePage(root, build) {
 /** The DNS process and the NATS proxy are one file each, so that they load little, and a file's hash is its version. */
 async function bundleDetachedProcesses(build) {
   const entryPoints = { 'dns-standby': 'daemon/dns/main.ts', 'nats-proxy': 'daemon/nats-proxy/main.ts' };
-  await build({ entryPoints, outdir: 'dist/bin', format: 'esm', banner: { js: REQUIRE } });
+  await build({
+    entryPoints,
+    outdir: 'dist/bin',
+    format: 'cjs',
+    banner: { js: '"use strict";' },
+    ...WITHOUT_IMPORT_META,
+  });
 }
 
 /** `troupe/browser` is one file without imports, so that a page can also load it without a bundler. */
@@ -147,10 +160,7 @@ async function bundleCommand(root, build, { specifiers }) {
     splitting: true,
     format: 'esm',
     write: false,
-    define: { 'import.meta.dirname': '__dirname' },
-    // A CommonJS file has no `import.meta`, so any other use fails the build.
-    supported: { 'import-meta': false },
-    logOverride: { 'empty-import-meta': 'error' },
+    ...WITHOUT_IMPORT_META,
     plugins: [
       NARROW_INDEXES,
       bundledValidators('../lib/vendor'),

@@ -4,9 +4,10 @@ import type { WatchEvent } from '../../client/index.ts';
 import type { Column } from '../../schemas/columns/column.ts';
 import { columnsOf } from '../../schemas/columns/columns.ts';
 import { byLastSeen } from '../../schemas/columns/events.ts';
+import { FREQUENT_COLUMNS } from '../../schemas/columns/frequent-kinds.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { groupOf, type Kind, resourceOf } from '../../schemas/kind.ts';
-import { exactPlural } from '../../schemas/kinds.ts';
+import { exactPlural, findKind } from '../../schemas/kind-table.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { CommandDefinition } from '../command.ts';
 import { serverErrorText, UsageError } from '../errors.ts';
@@ -20,7 +21,7 @@ import {
   typeName,
 } from '../print/output.ts';
 import { Table } from '../print/table.ts';
-import { clientPath, discoverSelections, type Selection } from '../resources.ts';
+import { clientPath, discoverSelections, kindWordsOf, type Selection } from '../resources.ts';
 import type { Session } from '../session.ts';
 
 export interface GetOptions {
@@ -68,11 +69,14 @@ export const command: CommandDefinition<GetOptions> = {
         ].join('\n'),
       );
   },
-  run: async (session, args, options) =>
-    getObjects(session, await discoverSelections(session, args, 'get'), {
+  async run(session, args, options) {
+    const isFrequent = (word: string) => FREQUENT_COLUMNS.has(findKind(word)?.plural ?? '');
+    if (!kindWordsOf(args).every(isFrequent)) await import('../../schemas/built-in-kinds.ts');
+    return getObjects(session, await discoverSelections(session, args, 'get'), {
       ...options,
       asOf: parsePointFlag('--as-of', options.asOf, session.clock.now()),
-    }),
+    });
+  },
 };
 
 /** Declares the options that listing commands share. */
@@ -187,8 +191,10 @@ function tableOf(
   output: OutputFormat | undefined,
   hasSeveralKinds: boolean,
 ): Table {
+  const wide = output === 'wide';
+  const columns = kind.columns ?? FREQUENT_COLUMNS.get(kind.plural);
   return new Table({
-    columns: options.columns?.(output === 'wide') ?? columnsOf(kind, output === 'wide'),
+    columns: options.columns?.(wide) ?? columnsOf({ ...kind, columns }, wide),
     withNamespace: options.allNamespaces === true && kind.namespaced,
     showLabels: options.showLabels,
     noHeaders: options.headers === false,

@@ -1,6 +1,7 @@
 // `-o`: prints objects as YAML, JSON or names instead of a table.
 
-import { type Kind, kindOf } from '../../schemas/kinds.ts';
+import type { Kind } from '../../schemas/kind.ts';
+import { kindOf } from '../../schemas/kind-table.ts';
 import { toYaml } from '../../schemas/manifest.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { UsageError } from '../errors.ts';

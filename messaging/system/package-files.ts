@@ -13,7 +13,9 @@ const REMEDY =
  * @throws SETUP if the file is missing
  */
 export function packageFile(path: string): string {
-  for (let at = import.meta.dirname; ; at = dirname(at)) {
+  // dist/bin has a package.json of its own, which only sets the format of its files.
+  const start = import.meta.dirname.replace(/(?<=[\\/]dist)[\\/]bin$/, '');
+  for (let at = start; ; at = dirname(at)) {
     const file = join(at, path);
     if (existsSync(file)) return file;
     if (at === dirname(at)) throw new TroupeError('SETUP', `${path} is missing from this package. ${REMEDY}`);

@@ -13,7 +13,7 @@ import type { Replicated } from '../workload/pod-template.ts';
 import type { ReplicaSet } from '../workload/replica-set.ts';
 import type { StatefulSet } from '../workload/stateful-set.ts';
 import { ageOf, humanDuration } from './age.ts';
-import type { Column } from './column.ts';
+import { age, type Column, name } from './column.ts';
 
 export function selectorText(object: KubeObject): string {
   return formatSelector(orThrow(selectorOf(labelSelectorIn(object)))) || '<none>';
@@ -136,3 +136,10 @@ export const WORKLOAD_COLUMNS = {
   cronJob: CRON_JOB,
   template: TEMPLATE,
 } as const;
+
+export const DEPLOYMENT_COLUMNS: readonly Column[] = [
+  name,
+  ...WORKLOAD_COLUMNS.deployment,
+  age,
+  ...WORKLOAD_COLUMNS.template,
+];

@@ -1,8 +1,7 @@
 // The Deployment kind, apps/v1, which rolls out changes of a pod template with one ReplicaSet per revision.
 
 import type * as t from 'io-ts';
-import { age, name } from '../columns/column.ts';
-import { WORKLOAD_COLUMNS } from '../columns/workloads.ts';
+import { DEPLOYMENT_COLUMNS } from '../columns/workloads.ts';
 import type { Findings } from '../findings.ts';
 import { checkAtMost100Percent, checkIntOrPercent } from '../int-or-percent.ts';
 import type { Kind } from '../kind.ts';
@@ -101,7 +100,7 @@ export const deploymentKind: Kind<'deployments', Deployment> = {
   shortNames: ['deploy'],
   namespaced: true,
   categories: ['all'],
-  columns: [name, ...WORKLOAD_COLUMNS.deployment, age, ...WORKLOAD_COLUMNS.template],
+  columns: DEPLOYMENT_COLUMNS,
   scale: REPLICAS,
   statusMetadata: ['annotations'],
   codec: meta(

@@ -37,6 +37,7 @@ beforeAll(() => {
 afterAll(() => rmSync(home, { recursive: true, force: true }));
 
 describe('from the start of a cluster to its end', () => {
+  const headers: Record<string, string[]> = {};
   beforeAll(async () => {
     const { directory, context } = statePaths(join(home, 'state'));
     writeFileSync(join(home, 'recorder.cjs'), RECORDER);
@@ -44,14 +45,34 @@ describe('from the start of a cluster to its end', () => {
     const troupe = (...args: string[]) => run(NODE, [programPath(), ...args], { env });
     await troupe('up', '--detach', '--runtime', 'simulated', '--directory', directory);
     try {
+      for (const kind of ['ns', 'clusterroles', 'all']) {
+        const { stdout } = await troupe('get', kind, '--context-file', context);
+        headers[kind] = stdout.split('\n')[0]!.split(/ {2,}/);
+      }
       await troupe('get', 'pods', '--context-file', context);
     } finally {
       await troupe('down', '--yes', '--directory', directory);
     }
   }, 120_000);
 
+  test("every command but get of a frequent kind loads the schemas of a cluster's kinds", () => {
+    const loadsSchemas = (name: string) =>
+      readFileSync(join(home, `${name}.json`), 'utf8').includes('/bin/schemas-');
+    expect(['get', 'up', 'host', 'node', 'down'].filter(loadsSchemas)).toEqual([
+      'up',
+      'host',
+      'node',
+      'down',
+    ]);
+    expect(headers).toEqual({
+      ns: ['NAME', 'STATUS', 'AGE'],
+      clusterroles: ['NAME', 'CREATED AT'],
+      all: ['NAME', 'TYPE', 'CLUSTER-IP', 'EXTERNAL-IP', 'PORT(S)', 'AGE'],
+    });
+  });
+
   test.each([
-    ['get', 10, 1_500],
+    ['get', 10, 1_250],
     ['up', 18, 2_500],
     ['supervisor', 15, 1_200],
     ['host', 115, 6_500],

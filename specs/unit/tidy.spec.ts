@@ -81,11 +81,10 @@ const USED_BY_ACTORS = [
   'schemas/workload/schedule.ts',
   'schemas/workload/well-known-keys.ts',
 ];
-/** The programs that need the schemas of a cluster's kinds. */
+/** The programs that need the schemas of a cluster's kinds. specs/system/start-up.spec.ts checks the command. */
 const WITH_CLUSTER_KINDS = [
   'index.ts',
   'lab/index.ts',
-  'cli/run.ts',
   'actors/host.ts',
   'dashboard/server/cluster-source.ts',
 ];

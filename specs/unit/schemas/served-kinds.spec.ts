@@ -1,6 +1,7 @@
 // The tables of built-in kinds, with and without the schemas of a cluster's kinds.
 import { KINDS, SERVED_KINDS } from '../../../schemas/built-in-kinds.ts';
 import { CLUSTER_KIND_NAMES } from '../../../schemas/cluster-kind-names.ts';
+import { FREQUENT_COLUMNS } from '../../../schemas/columns/frequent-kinds.ts';
 import { groupOf, type Kind, resourceOf } from '../../../schemas/kind.ts';
 import { registerKinds, STANDALONE_KINDS, withVersions } from '../../../schemas/kind-table.ts';
 import { KindTable, kindOfPlural, SECRET_PLURAL, ServedKinds } from '../../../schemas/kinds.ts';
@@ -53,4 +54,8 @@ test('SECRET_PLURAL names the confidential kind', () => {
   expect(KINDS.filter(({ confidential }) => confidential).map(({ plural }) => plural)).toEqual([
     SECRET_PLURAL,
   ]);
+});
+
+test('the columns that get prints without the schemas are those of the kinds', () => {
+  for (const [plural, columns] of FREQUENT_COLUMNS) expect(kindOfPlural(plural)?.columns).toBe(columns);
 });
