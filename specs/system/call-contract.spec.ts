@@ -49,7 +49,7 @@ const SCRIPTS: Record<Cell['outcome'], Script> = {
     cents: CENTS,
     async check(run) {
       run.expect(await run.first, { code: 'TIMEOUT' });
-      if (!run.caller.isKeyless) run.expect(await run.request(CENTS), receiptOf(run));
+      if (run.isKeyRemembered) run.expect(await run.request(CENTS), receiptOf(run));
       expect(await run.total()).toBe(CENTS);
     },
   },

@@ -18,6 +18,8 @@ interface Caller {
   translate?(outcome: Seen): Seen;
   /** It cannot repeat a request. */
   readonly isKeyless?: boolean;
+  /** Its keys count as generated, so an actor remembers them for only two minutes. */
+  readonly hasShortKeys?: boolean;
   /** Its key belongs to one event type, so another type is another request. */
   readonly hasKeysByType?: boolean;
 }
@@ -176,8 +178,12 @@ export const CALLERS: Record<Cell['caller'], Caller> = {
   },
   NATS: { call: overNats },
   HTTP: { call: overHttp, ...OVER_HTTP },
-  remoteActor: { call: fromPage, ...OVER_HTTP },
-  'methods of a page': { call: (round, call) => fromPage(round, call, true), ...OVER_HTTP },
+  remoteActor: { call: fromPage, hasShortKeys: true, ...OVER_HTTP },
+  'methods of a page': {
+    call: (round, call) => fromPage(round, call, true),
+    hasShortKeys: true,
+    ...OVER_HTTP,
+  },
   CLI: {
     call: fromCli,
     translate: (outcome) =>

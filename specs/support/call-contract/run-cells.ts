@@ -12,6 +12,8 @@ const STEP_MS = 40_000;
 const WIDTH = 8;
 /** A caller without such an option gives up after its request timeout, of 30 seconds. */
 const GIVE_UP_MS = 1_000;
+/** The two minutes of a generated key, less the time that a repeat may take. */
+const SHORT_KEY_MS = 100_000;
 
 /** What the cells of one outcome pay, and what they check after the disturbance. */
 export interface Script {
@@ -31,6 +33,7 @@ export class CellRun {
   first!: Promise<Seen>;
   /** Zero until the first request is answered. */
   #waitedMs = 0;
+  #startedAt = 0;
 
   constructor(round: Round, cell: Cell, script: Script) {
     this.round = round;
@@ -54,6 +57,12 @@ export class CellRun {
     return sort === 'machine with until' && outcome !== 'refusal';
   }
 
+  /** The first requests of all rounds time out together, so on a slow computer the last round comes minutes later. */
+  get isKeyRemembered(): boolean {
+    const { isKeyless, hasShortKeys } = this.caller;
+    return !isKeyless && (!hasShortKeys || performance.now() - this.#startedAt < SHORT_KEY_MS);
+  }
+
   /** All requests of a cell have one key. */
   request(cents: number, type?: string, withinMs?: number): Promise<Seen> {
     const { id, kind, cell } = this;
@@ -65,10 +74,10 @@ export class CellRun {
   }
 
   async begin(): Promise<void> {
-    const startedAt = performance.now();
+    this.#startedAt = performance.now();
     this.first = this.request(this.script.cents, undefined, givesUp(this) ? GIVE_UP_MS : undefined);
     const answered = Promise.allSettled([this.first]).then(
-      () => (this.#waitedMs = performance.now() - startedAt),
+      () => (this.#waitedMs = performance.now() - this.#startedAt),
     );
     const { opened } = this.round.gate(this.id).reached;
     if (this.cell.outcome === 'invalid input') return;
