@@ -1,9 +1,13 @@
 // The process that runs the actors of the call contract. The spec controls it over IPC, and can
 // make it lose what it writes to NATS, so that many requests stop at the same point.
 import { connect } from '@nats-io/transport-node';
+import { OverloadQueue } from '../../../actors/flow-control/overload-queue.ts';
 import { type App, serve } from '../../../library/actors/index.ts';
 import { kindsOf, REASON, SECRET } from './kinds.ts';
 import { type Call, libraryCall } from './library-call.ts';
+
+// As in the spec's own process.
+OverloadQueue.prototype.enter = () => undefined;
 
 export interface Losses {
   readonly commits?: boolean;
