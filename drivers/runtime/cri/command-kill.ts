@@ -48,7 +48,11 @@ export function canMark(pid: number): boolean {
 export async function killProcesses(target: CommandTarget, clock: Clock): Promise<void> {
   if (!target.root && target.mark === undefined && target.session === undefined) return;
   const command = new CommandProcesses(target);
-  for (const pid of command.search().found.keys()) signalProcess(pid, 'SIGHUP');
+  // The oldest come first, since a shell whose child has died would go on with its script.
+  const oldestFirst = [...command.search().found].sort(
+    ([pid, stat], [otherPid, other]) => Number(stat.startedAt) - Number(other.startedAt) || pid - otherPid,
+  );
+  for (const [pid] of oldestFirst) signalProcess(pid, 'SIGHUP');
   await poll(processPolling(clock, SIGHUP_GRACE_MS), undefined, () => command.search().found.size === 0);
   let emptySearches = 0;
   await poll(processPolling(clock, KILL_TIMEOUT_MS), undefined, () => {
