@@ -13,14 +13,18 @@ import { jetStreamOf } from '../messaging/jetstream.ts';
 import { withLocalCalls } from '../messaging/local-bus.ts';
 import { diskGauge } from '../messaging/nats-server/disk-space.ts';
 import type { Clock, Trace, World } from '../messaging/ports.ts';
+import { serialQueue } from '../messaging/serial-queue.ts';
 import type { Family } from '../messaging/telemetry/metrics.ts';
-import { openAuditLog } from './audit/open.ts';
+import { sameJson } from '../schemas/json.ts';
+import { auditSettings, openAuditLog } from './audit/open.ts';
 import { type ConnectedWorld, connectWithContext } from './connect.ts';
 import { loadContext } from './context.ts';
+import type { OpenGateway } from './gateway/open.ts';
 import { ImageDelivery } from './image-delivery.ts';
 import { keepCredentialRenewed } from './join/renewal.ts';
 import { applicationLinks } from './signing/application-links.ts';
 import { startSigningHandlers } from './signing/signing-handlers.ts';
+import { serveControl } from './state/control-socket.ts';
 import { type ClusterPlan, readPlan, statePaths } from './state/state-directory.ts';
 import { startTracing } from './tracing/start.ts';
 import { untilAborted, waitAtMost } from './waits.ts';
@@ -35,6 +39,8 @@ export interface HostProcessOptions {
   readonly contextFile: string;
   /** The state directory. If it contains the cluster's keys, this host admits joining computers. */
   readonly directory?: string;
+  /** A supervisor runs this host, and tells it when the directory's plan has changed. */
+  readonly isSupervised?: boolean;
   /** Without `directory`: another host's state directory, with whose keys this host serves the Kubernetes API. */
   readonly apiDirectory?: string;
   readonly syncAlways?: boolean;
@@ -71,7 +77,8 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
   const given = { limits, replicas, liveness, historyRetention, factRetention, services, loadBalancerPool };
   const stopping = new AbortController();
   try {
-    audit = options.audit && openAuditLog(options.audit, context.cluster, connected.world);
+    const audited = options.audit ?? (options.isSupervised ? {} : undefined);
+    audit = audited && openAuditLog(audited, context.cluster, connected.world);
     const ports = { ...connected.world, tracer: tracing?.tracer, audit, worker: workerThread() };
     const { world, gatewayWorld } = withLocalCalls(ports);
     await checkSameStore(world, context.cluster);
@@ -86,7 +93,7 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
     });
     // After a failure, the host's timers would keep the process alive, and the supervisor would never restart it.
     stopping.signal.addEventListener('abort', () => host.kernel.stopped.aborted || host.crash());
-    let gateway: { stop(): Promise<void>; reload(): Promise<void> } | undefined;
+    let gateway: OpenGateway | undefined;
     const signing = startSigningHandlers({
       directory,
       host: name,
@@ -115,7 +122,8 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
     const keys = { directory: directory ?? options.apiDirectory, isGuest: directory === undefined };
     const served = { ...keys, cluster: context.cluster, listen: options.apiListen, view: host.kernel.view };
     const names = options.tlsSans && { host: name, names: options.tlsSans };
-    gateway = openGateway({ ...served, names, world: gatewayWorld, signal: stopping.signal });
+    gateway = openGateway({ ...served, names, audit, world: gatewayWorld, signal: stopping.signal });
+    await using _control = await followPlan(options, { gateway, audit, world, cluster: context.cluster });
     const { replaced } = host.kernel;
     await untilAborted(AbortSignal.any([signal, replaced]));
     replaced.throwIfAborted();
@@ -131,6 +139,37 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
     await waitAtMost(clock, STOP_MS, nats.close());
     await tracing?.stop();
   }
+}
+
+interface LiveParts {
+  readonly gateway: OpenGateway | undefined;
+  readonly audit: AuditLog | undefined;
+  readonly world: World;
+  readonly cluster: string;
+}
+
+/** At each request of the supervisor, applies the settings that need no restart, and replies when they are served. */
+async function followPlan(
+  { name, directory, isSupervised, trace, audit: first }: HostProcessOptions,
+  { gateway, audit, world, cluster }: LiveParts,
+): Promise<AsyncDisposable | undefined> {
+  if (!isSupervised || directory === undefined) return undefined;
+  const paths = statePaths(directory);
+  const inTurn = serialQueue();
+  let audited = first;
+  const apply = async () => {
+    const plan = readPlan(paths)!;
+    const log = sameJson(plan.audit, audited) ? undefined : auditSettings(plan.audit ?? {}, cluster, world);
+    const api = { listen: plan.apiListen, names: plan.tlsSans && { host: name, names: plan.tlsSans } };
+    const error = !gateway && (await import('./gateway/open.ts')).missingKeysError(api);
+    if (error) throw error;
+    await gateway?.configure(api);
+    if (log) await audit!.configure(log);
+    audited = plan.audit;
+  };
+  return serveControl(paths.control('host'), () => inTurn(apply)).catch(
+    ({ message }: Error) => void trace.log('warn', 'new flags will restart this host', { message }),
+  );
 }
 
 async function logDurabilityWarnings({ store, trace }: World): Promise<void> {
@@ -153,14 +192,15 @@ function hostStoreOptions({
 /** Undefined unless this computer can have a backup schedule. Its code loads at the first scrape. */
 function backupFamilies({ directory, clock }: HostProcessOptions): (() => Promise<Family[]>) | undefined {
   const paths = directory === undefined ? undefined : statePaths(directory);
-  const plan = paths && readPlan(paths);
-  if (!paths || !(plan?.backups || plan?.privateServer)) return undefined;
+  if (!paths || !readPlan(paths)) return undefined;
   const startedAt = clock.now();
-  let collect: (() => Promise<Family[]>) | undefined;
+  let known: { readonly plan: ClusterPlan; readonly collect: () => Promise<Family[]> } | undefined;
   return async () => {
     const { backupMetrics } = await import('./store/backup-metrics.ts');
-    collect ??= backupMetrics(paths, plan, clock, startedAt);
-    return collect();
+    const plan = readPlan(paths);
+    if (plan && !sameJson(plan, known?.plan))
+      known = { plan, collect: backupMetrics(paths, plan, clock, known ? clock.now() : startedAt) };
+    return known?.collect() ?? [];
   };
 }
 

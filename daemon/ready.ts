@@ -1,7 +1,6 @@
 // Waits until a starting cluster serves its API and its node is Ready, and reports progress meanwhile. Fails on
 // timeout, or immediately if the supervisor exits, with the last lines of the logs.
 
-import { readFileSync } from 'node:fs';
 import { type Client, clientOf } from '../client/index.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { exponential } from '../messaging/retry.ts';
@@ -15,6 +14,7 @@ import { holdAdvice, readHold } from './members/hold.ts';
 import { describeJoin, isReplicated, ownEntry, readMembership } from './members/list.ts';
 import { directoryFlag } from './printed-command.ts';
 import type { Progress } from './reporting.ts';
+import { logTail, readLog } from './state/log-tail.ts';
 import { isLocalAgentReady } from './state/ready-marker.ts';
 import type { ClusterPlan, StateDirectory } from './state/state-directory.ts';
 
@@ -26,7 +26,6 @@ const REFUSED_POLL_MS = 500;
 const requestTimeoutMs = exponential(2_000, 16_000);
 /** This many unexpected exits during startup count as a crash loop. */
 const MAX_CRASHES = 5;
-const LOG_TAIL_LINES = 4;
 /** A removal revokes a member's credential. By this time its supervisor knows that, and exits with the reason. */
 const REMOVAL_KNOWN_MS = 15_000;
 
@@ -143,7 +142,7 @@ function readiness(node: Node): string {
 }
 
 function countCrashes(paths: StateDirectory): number {
-  return readLog(paths.log('up')).split('exited unexpectedly').length - 1;
+  return readLog(paths, 'up').split('exited unexpectedly').length - 1;
 }
 
 function crashLoopError(paths: StateDirectory): TroupeError {
@@ -156,22 +155,5 @@ function supervisorExitedError(paths: StateDirectory): TroupeError {
 
 /** Returns the last lines of the logs, which contain no secrets. */
 export function logTails(paths: StateDirectory): string {
-  const parts = ['up', 'host', 'node'].flatMap((part) => {
-    const lines = tailOf(paths.log(part));
-    return lines.length === 0 ? [] : [`\n${paths.log(part)}:`, ...lines.map((line) => `\n  ${line}`)];
-  });
-  return parts.join('');
-}
-
-function tailOf(path: string): string[] {
-  const lines = readLog(path).trimEnd().split('\n');
-  return lines.slice(-LOG_TAIL_LINES).filter((line) => line !== '');
-}
-
-function readLog(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return '';
-  }
+  return ['up', 'host', 'node'].map((part) => logTail(paths, part)).join('');
 }

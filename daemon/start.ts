@@ -1,5 +1,5 @@
 // Starts a cluster on this computer: writes the plan, spawns a background supervisor, and waits until the node is
-// Ready. A failed start is rolled back.
+// Ready. A failed start is rolled back. A cluster that already runs gets the new flags.
 
 import { supports } from '../messaging/nats/features.ts';
 import { durabilityLine } from '../messaging/nats/index.ts';
@@ -10,6 +10,13 @@ import { bucketsOf } from '../messaging/subjects.ts';
 import { silentTrace } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import type { Node } from '../schemas/node.ts';
+import {
+  changeFlags,
+  checkCanChange,
+  hasNewFlags,
+  hasOutdatedProcess,
+  needsStopError,
+} from './change-flags.ts';
 import { preflight } from './checks/preflight.ts';
 import { connectWithContext } from './connect.ts';
 import { type Context, loadContext, saveContext } from './context.ts';
@@ -19,13 +26,14 @@ import { recoverStoreChange } from './members/store-change.ts';
 import { checkCanServeLeafNodes, installedVersion, serverPaths } from './nats-server/index.ts';
 import { computerName } from './node/computer-name.ts';
 import { directoryFlag } from './printed-command.ts';
-import { waitUntilClusterReady } from './ready.ts';
+import { READY_WITHIN_MS, waitUntilClusterReady } from './ready.ts';
 import type { Progress } from './reporting.ts';
 import { logWarnings } from './reporting.ts';
 import { prepareRollback } from './rollback.ts';
 import { readSigningKey } from './signing/application-signing.ts';
 import { type ClusterKeyDirectory, importClusterKeys } from './signing/keys.ts';
 import { lockDirectory } from './state/directory-lock.ts';
+import { committedPlan } from './state/plan-trial.ts';
 import { checkLocation } from './state/relocation.ts';
 import {
   type ClusterPlan,
@@ -42,6 +50,7 @@ import {
 } from './state/state-directory.ts';
 import { checkNamesAreFree } from './state/state-files.ts';
 import { applyStoreFlags, type StoreFlags } from './store-settings.ts';
+import { undoUnfinishedTrial } from './supervision/plan-trial-recovery.ts';
 import { isAlive, roleProcesses, SUPERVISE } from './supervision/roles.ts';
 import { type StandbyProcess, spawnOnStandby, spawnRole } from './supervision/supervised-process.ts';
 import { environmentWarnings, hasInstalledUnit, startUnit } from './supervision/systemd-unit.ts';
@@ -59,6 +68,8 @@ export interface UpOptions {
   /** Installs a systemd unit. Once it is installed, every start uses it. */
   readonly systemd?: boolean;
   readonly settings?: Partial<PlanSettings>;
+  /** The plan whose remembered flags are part of `settings`. */
+  readonly basedOn?: ClusterPlan;
   readonly store?: StoreFlags;
   readonly clock: Clock;
   readonly progress: Progress;
@@ -73,7 +84,7 @@ export interface StartedCluster {
   readonly plan: ClusterPlan;
   /** Undefined for an API-only cluster. */
   readonly node: Node | undefined;
-  /** True if the cluster was already running, so nothing was started. */
+  /** True if the cluster was already running. */
   readonly wasAlreadyUp: boolean;
   readonly supervisor: number | undefined;
   /** Warnings about the store's durability and the Kubernetes API. */
@@ -86,19 +97,21 @@ export interface StartedCluster {
 export async function bringUp(options: UpOptions): Promise<StartedCluster> {
   using _lock = await lockDirectory(options.directory);
   const running = supervisorPid(options.directory);
-  const previous = readPlan(statePaths(options.directory));
-  if (running !== undefined && previous) {
-    await applyStoreFlags(options, previous, true);
-    const supervisor = options.systemd ? await startSupervisor(options, previous) : running;
-    return waitUntilUp(options, previous, supervisor, true);
-  }
   const paths = statePaths(options.directory);
+  if (running === undefined) await undoUnfinishedTrial(paths, options.clock);
+  const previous = committedPlan(paths);
   const built = buildClusterPlan(options, previous);
   // A missing server is reported when it is started.
   const version = built.privateServer ? await installedVersion(process.env) : undefined;
   const hasSyncSetting = version === undefined || supports(version, 'syncAlways');
   // COMPAT(0.11.0): it refuses to start nats-server 2.9 if this field is true.
   const plan = { ...built, syncAlways: wantsSync(built) && hasSyncSetting };
+  // The unit terminates the processes that it finds.
+  if (
+    previous &&
+    (running !== undefined || (!usesUnit(options) && hasOutdatedProcess(paths, previous, plan)))
+  )
+    return changeRunning(options, previous, plan, running);
   checkPlan(paths, plan, previous);
   checkLocation(paths, previous);
   if (plan.leafnodePort !== undefined) await checkCanServeLeafNodes();
@@ -133,6 +146,39 @@ export async function bringUp(options: UpOptions): Promise<StartedCluster> {
     );
     throw error;
   }
+}
+
+/** Without a `running` supervisor, a new one first adopts the processes with their plan. */
+async function changeRunning(
+  options: UpOptions,
+  previous: ClusterPlan,
+  given: ClusterPlan,
+  running: number | undefined,
+): Promise<StartedCluster> {
+  const { clock, signal, progress, external, withinMs = READY_WITHIN_MS } = options;
+  const paths = statePaths(options.directory);
+  const isChanged = hasNewFlags(previous, given);
+  const plan = isChanged ? given : previous;
+  if (isChanged) {
+    checkPlan(paths, plan, previous);
+    checkCanChange(paths, previous, plan);
+    checkMemberPlan(paths, plan);
+    if (plan.leafnodePort !== undefined) await checkCanServeLeafNodes();
+  }
+  const saved = usesExternalServer(plan) ? await savedServer(paths) : undefined;
+  if (external && saved && !isSameLogin(external, saved))
+    throw needsStopError(paths, '--server', 'every process is connected with the current address and login');
+  if (isChanged && plan.natsSigner) readSigningKey(plan.natsSigner, saved);
+  await applyStoreFlags(options, previous, true);
+  let supervisor = running ?? (await startSupervisor(options, previous));
+  const request = { paths, clock, signal, withinMs, log: (line: string) => progress.log(line) };
+  if (isChanged) await changeFlags(request, options.basedOn ?? previous, plan);
+  if (options.systemd) supervisor = await startSupervisor(options, plan);
+  return waitUntilUp(options, plan, supervisor, running !== undefined);
+}
+
+function isSameLogin(given: NonNullable<UpOptions['external']>, saved: Context): boolean {
+  return given.server === saved.server && given.user === saved.user && given.pass === saved.pass;
 }
 
 /** The supervisor would find this out too, but only log it. Errors: `SETUP`. */

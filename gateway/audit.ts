@@ -32,7 +32,7 @@ export function audited(
   response: ServerResponse,
   serve: () => Promise<void>,
 ): Promise<void> {
-  if (!log) return serve();
+  if (!log?.isEnabled) return serve();
   const audit = log.begin(describeRequest(request));
   audits.set(request, audit);
   response.setHeader('Audit-Id', audit.id);

@@ -1,5 +1,6 @@
 // The gateway serves the Kubernetes API over HTTPS, for kubectl and other Kubernetes clients. It is stateless: it
 // translates each request into one or a few requests to the cluster's NATS API, so any number of gateways can run.
+import { lookup } from 'node:dns/promises';
 import type { AuditLog } from '../actors/access/audit/log.ts';
 import type { Client } from '../client/index.ts';
 import type { Clock, Random, TaskWorker, Trace } from '../messaging/ports.ts';
@@ -13,7 +14,7 @@ import { SharedWatches } from './objects/shared-watches.ts';
 import { Aggregation } from './proxy/aggregation.ts';
 import { handleHttpRequest } from './request-handler.ts';
 import { createRoutes } from './routes.ts';
-import { listen, type Tls } from './server.ts';
+import { type HttpsServer, listen, type ServerOptions, type Tls } from './server.ts';
 import { Upgrade } from './streams/index.ts';
 import { GatewayTelemetry } from './telemetry.ts';
 
@@ -47,6 +48,11 @@ export interface Gateway {
   readonly port: number;
   /** Replaces the certificates used for new connections. */
   renew(tls: Tls): void;
+  /**
+   * @internal Listens on this address too, which becomes that of `url`. Resolves to a function that closes the
+   * previous listener. Errors: `SETUP`.
+   */
+  moveTo(next: Pick<GatewayOptions, 'address' | 'bindAddress' | 'port'>): Promise<() => Promise<void>>;
   /** Ends watches and streams, and closes every connection. */
   close(): Promise<void>;
 }
@@ -59,7 +65,8 @@ export interface Gateway {
  * console.log(gateway.url); // https://127.0.0.1:6443
  */
 export async function startGateway(options: GatewayOptions): Promise<Gateway> {
-  const { client, address, port, tls, clock, random, trace, audit, omitsItemTypes } = options;
+  const { client, clock, random, trace, audit, omitsItemTypes } = options;
+  let { tls } = options;
   const limits = { ...GATEWAY_LIMITS, ...options.limits };
   const shutdown = sharedAbortController();
   const aggregation = new Aggregation({ client, random }, tls.proxyClient);
@@ -73,10 +80,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     telemetry,
   );
   const world = { client, routes, clock, trace, limits, flowControl, shutdown: shutdown.signal };
-  const server = await listen({
-    address: options.bindAddress ?? address,
-    port,
-    tls,
+  const serving: Omit<ServerOptions, 'address' | 'port' | 'tls'> = {
     clock,
     trace,
     limits,
@@ -92,19 +96,42 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
         ),
       );
     },
-  });
-  const host = address.includes(':') ? `[${address}]` : address;
+  };
+  /** By the IP address and port on which each listens. */
+  const servers = new Map<string, HttpsServer>();
+  let current = { url: '', port: 0, key: '' };
+  const moveTo: Gateway['moveTo'] = async ({ address, bindAddress = address, port }) => {
+    // A name that does not resolve fails when the server listens.
+    const ip = (await lookup(bindAddress).catch(() => undefined))?.address ?? bindAddress;
+    const server =
+      servers.get(`${ip} ${port}`) ?? (await listen({ ...serving, address: bindAddress, port, tls }));
+    const host = address.includes(':') ? `[${address}]` : address;
+    const { key } = current;
+    current = { url: `https://${host}:${server.port}`, port: server.port, key: `${ip} ${server.port}` };
+    servers.set(current.key, server);
+    return async () => {
+      const previous = key === current.key ? undefined : servers.get(key);
+      if (previous && servers.delete(key)) await previous.close();
+    };
+  };
+  await moveTo(options);
   return {
-    url: `https://${host}:${server.port}`,
-    port: server.port,
-    renew(next) {
-      aggregation.certificate = next.proxyClient;
-      server.renew(next);
+    get url() {
+      return current.url;
     },
-    close: () => {
+    get port() {
+      return current.port;
+    },
+    moveTo,
+    renew(next) {
+      tls = next;
+      aggregation.certificate = next.proxyClient;
+      for (const server of servers.values()) server.renew(next);
+    },
+    async close() {
       shutdown.abort();
       nodeLeases.close();
-      return server.close();
+      await Promise.all([...servers.values()].map((server) => server.close()));
     },
   };
 }

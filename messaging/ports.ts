@@ -429,7 +429,7 @@ export interface World {
   /** Absent when distributed tracing is off. */
   readonly tracer?: Tracer;
   /** @internal The audit log, if any. The kernel only exports its metrics; writers call `auditLogOf`. */
-  readonly audit?: { families(): Family[] };
+  readonly audit?: { readonly isEnabled: boolean; families(): Family[] };
   /** @internal Absent in a simulation and in an embedded cluster, which validate on the calling thread. */
   readonly worker?: TaskWorker;
 }

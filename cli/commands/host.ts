@@ -89,6 +89,7 @@ export const command: CommandDefinition<HostFlags> = {
       name,
       contextFile,
       directory,
+      isSupervised: plan !== undefined,
       apiDirectory,
       syncAlways,
       factRetention,

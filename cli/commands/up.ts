@@ -18,6 +18,7 @@ import { directoryFlag } from '../../daemon/printed-command.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { type ClusterKeyDirectory, readKeyDirectory } from '../../daemon/signing/keys.ts';
 import { bringUp, type StartedCluster } from '../../daemon/start.ts';
+import { committedPlan } from '../../daemon/state/plan-trial.ts';
 import { type ClusterPlan, readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { scheduleWarnings } from '../../daemon/store/backup-schedule.ts';
 import { storedCluster } from '../../daemon/store/checkpoint.ts';
@@ -147,33 +148,36 @@ export const command: CommandDefinition<UpFlags> = {
     if (flags.supervise) return supervise(session, directory);
     if (flags.systemd) checkCanInstallUnit(directory);
     const progress = new Progress(session.io.stderr, session.clock);
-    const previous = readPlan(statePaths(directory));
+    const previous = committedPlan(statePaths(directory));
     const cluster = await clusterToStart(session, progress, directory, chosen);
     const merged = mergeFlags(flags, previous);
     if (merged.inherited.length > 0) progress.log(inheritedLine(merged.inherited));
     const wasRunning = roleProcesses(directory).length > 0;
     const start = (given: UpFlags) =>
-      startFromFlags(session, { directory, cluster, keys, ...mergeFlags(given, previous), progress });
+      startFromFlags(session, {
+        directory,
+        cluster,
+        keys,
+        previous,
+        ...mergeFlags(given, previous),
+        progress,
+      });
     const joining = token && { token, directory, flags, progress, start };
     const up = await (joining
       ? (await import('../members/join.ts')).joinAndStart(session, joining)
       : start(flags));
     if (flags.forget?.includes('tlsSan')) await forgetTlsSans(session, up.paths);
     const locationFlag = directoryFlag(directory, session.io.env);
-    const changed = [...merged.changed, ...(cluster === previous?.cluster ? [] : ['--cluster'])];
-    if (wasRunning && changed.length > 0)
-      logWarnings(progress, [
-        `not applied to the running cluster: ${changed.join(', ')}. Run "troupe stop${locationFlag}" first.`,
-      ]);
+    const { changed } = merged;
     if (previous && changed.includes('--node-taint')) logWarnings(progress, [TAINTS_UNCHANGED]);
     const { env } = session.io;
     const command = commandName(process.argv, process.cwd());
     const context = contextFileFlag(up, defaultStateDirectory(DEFAULT_CLUSTER, env));
-    const word = up.wasAlreadyUp ? 'is already up' : 'is up';
+    const word = !up.wasAlreadyUp ? 'is up' : changed.length > 0 ? 'has the new flags' : 'is already up';
     session.print(`cluster "${up.plan.cluster}" ${word}: ${up.paths.directory}`);
     session.print(nodeLine(up.node));
     session.print(`durability: ${up.durability}`);
-    if (!up.wasAlreadyUp && merged.dropped.length > 0) session.print(droppedLine(merged.dropped));
+    if (merged.dropped.length > 0) session.print(droppedLine(merged.dropped));
     const tracing = tracingSettings(env);
     logWarnings(progress, [...up.warnings, ...scheduleWarnings(up.plan.backups), ...tracing.warnings]);
     if (wasRunning && tracing.exporter)
@@ -256,6 +260,7 @@ interface StartOptions {
   readonly directory: string;
   readonly cluster: string;
   readonly keys: ClusterKeyDirectory | undefined;
+  readonly previous: ClusterPlan | undefined;
   readonly flags: UpFlags;
   readonly saved: SavedFlags;
   readonly progress: Progress;
@@ -294,7 +299,7 @@ async function startFromFlags(session: Session, given: StartOptions): Promise<St
   const leafnodePort = parseLeafnodePort(flags.leafnodePort, listen);
   const runtime = flags.apiOnly ? 'simulated' : parseRuntime(flags.runtime);
   const settings = {
-    ...parseSettings(flags, 'up', runtime, readPlan(statePaths(directory)), directory),
+    ...parseSettings(flags, 'up', runtime, given.previous, directory),
     ...(flags.apiOnly && { apiOnly: true as const }),
     listen,
     leafnodePort,
@@ -302,7 +307,7 @@ async function startFromFlags(session: Session, given: StartOptions): Promise<St
   };
   await checkRuntime(settings);
   const options = { directory, cluster, node, external, keys, systemd, settings, store: flags };
-  return bringUp({ ...options, clock, progress, withinMs, signal: io.signal });
+  return bringUp({ ...options, basedOn: given.previous, clock, progress, withinMs, signal: io.signal });
 }
 
 function parseRuntime(name: string | undefined): ClusterPlan['runtime'] {

@@ -6,7 +6,8 @@ import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { computerName } from '../../daemon/node/computer-name.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
-import { type PlanSettings, readPlan, statePaths } from '../../daemon/state/state-directory.ts';
+import { committedPlan } from '../../daemon/state/plan-trial.ts';
+import { type PlanSettings, statePaths } from '../../daemon/state/state-directory.ts';
 import { tracingSettings } from '../../daemon/tracing/settings.ts';
 import { UsageError } from '../errors.ts';
 import { forgetTlsSans } from '../gateway/forget-names.ts';
@@ -54,7 +55,7 @@ export async function runJoinCommand(
   if ((session.globals.cluster ?? cluster) !== cluster)
     session.warn(`Warning: --cluster does not apply with a token of cluster "${cluster}". It is ignored`);
   const directory = flags.directory ?? defaultStateDirectory(cluster, io.env);
-  const previous = readPlan(statePaths(directory));
+  const previous = committedPlan(statePaths(directory));
   const merged = mergeFlags(flags, previous?.joined?.role === role ? previous : undefined);
   if (merged.inherited.length > 0) session.warn(inheritedLine(merged.inherited));
   if (previous && merged.changed.includes('--node-taint')) session.warn(`WARNING: ${TAINTS_UNCHANGED}`);
@@ -81,10 +82,12 @@ export async function runJoinCommand(
     signal: io.signal,
     withinMs,
     plan,
+    basedOn: previous,
   });
   if (flags.forget?.includes('tlsSan')) await forgetTlsSans(session, statePaths(directory));
   for (const warning of tracingSettings(io.env).warnings) session.warn(`WARNING: ${warning}`);
-  const how = started.isRejoin ? 'has rejoined' : 'has joined';
+  const running = merged.changed.length > 0 ? 'has the new flags, in' : 'is already running in';
+  const how = started.wasRunning ? running : started.isRejoin ? 'has rejoined' : 'has joined';
   session.print(`${role} "${name}" ${how} cluster "${started.cluster}"`);
   if (merged.dropped.length > 0) session.print(droppedLine(merged.dropped));
   session.print(`It runs in the background; troupe stop --directory ${shellWord(directory)} stops it.`);

@@ -2,23 +2,25 @@
 // retried, and never stop the host.
 
 import { existsSync, readFileSync } from 'node:fs';
-import { auditLogOf } from '../../actors/access/audit/log.ts';
+import type { AuditLog } from '../../actors/access/audit/log.ts';
 import type { View } from '../../actors/runtime/index.ts';
 import { type Client, clientOf } from '../../client/index.ts';
 import { bindAddress } from '../../drivers/network/in-docker.ts';
 import type { Gateway } from '../../gateway/index.ts';
 import { GATEWAY_SENDER } from '../../messaging/access.ts';
 import type { World } from '../../messaging/ports.ts';
-import { exponential, type RetryPolicy, retryUntilAborted } from '../../messaging/retry.ts';
+import { exponential, poll, type RetryPolicy, retryUntilAborted } from '../../messaging/retry.ts';
 import { sleepOnEitherClock } from '../../messaging/wall-clock.ts';
-import { isLoopback, writePrivate } from '../nats-server/index.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { sameJson } from '../../schemas/json.ts';
+import { writePrivate } from '../nats-server/index.ts';
 import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from '../state/state-directory.ts';
 import { waitAtMost } from '../waits.ts';
 import { API_NAMES, type HostNames } from './alternative-names.ts';
 import { apiAuthoritySecret, RENEW_MS } from './certificates.ts';
-import { maintainRelayedEndpoints, publishGatewayEndpoint } from './endpoints.ts';
+import { Exposure } from './exposure.ts';
 import { publishAuthentication } from './extension-authentication.ts';
-import { acceptTunnels, serviceAddresses } from './in-cluster.ts';
+import { serviceAddresses } from './in-cluster.ts';
 import { CertificateRenewer } from './renewer.ts';
 import { runSigner } from './signer.ts';
 
@@ -33,6 +35,9 @@ const REQUEST_MS = 10_000;
 /** Longer than the longest timeout of a webhook. */
 const PENDING_WRITE_MS = 34_000;
 const WITHDRAW_MS = 1_000;
+/** After a move, nodes need this long to route the `kubernetes` Service to the new address. */
+const HAND_OVER_MS = 2_000;
+const POLL_MS = 25;
 
 export interface OpenGatewayOptions {
   readonly directory: string | undefined;
@@ -46,6 +51,7 @@ export interface OpenGatewayOptions {
   readonly listen?: ClusterPlan['apiListen'];
   /** The names that this host adds to the certificates. */
   readonly names?: HostNames;
+  readonly audit?: AuditLog;
   /** Aborted when the host exits for any reason, which also stops the gateway. */
   readonly signal: AbortSignal;
 }
@@ -54,6 +60,13 @@ export interface OpenGateway {
   stop(): Promise<void>;
   /** Resolves when the gateway and the kubeconfig use the current keys and revocations. */
   reload(): Promise<void>;
+  /** Resolves when the API is served with these settings, and the kubeconfig says so. Errors: `SETUP`. */
+  configure(settings: Pick<OpenGatewayOptions, 'listen' | 'names'>): Promise<void>;
+}
+
+export function missingKeysError({ listen, names }: Pick<OpenGatewayOptions, 'listen' | 'names'>) {
+  const flag = listen ? '--api-listen' : names && '--tls-san';
+  return flag && new TroupeError('SETUP', `${flag} needs the cluster's keys, which only a signing host has`);
 }
 
 /** Returns undefined if this computer has no cluster keys. Never throws, because a host can run without a gateway. */
@@ -67,8 +80,8 @@ export function openGateway(options: OpenGatewayOptions): OpenGateway | undefine
     const paths = statePaths(directory);
     const plan = readPlan(paths);
     if (apiAuthoritySecret(paths, plan) === undefined) {
-      const flag = options.listen ? '--api-listen' : options.names && '--tls-san';
-      if (flag) fail(`${flag} needs the cluster's keys, which only a signing host has`);
+      const error = missingKeysError(options);
+      if (error) fail(error.message);
       return undefined;
     }
     const { isGuest, names } = options;
@@ -76,13 +89,14 @@ export function openGateway(options: OpenGatewayOptions): OpenGateway | undefine
     const stopping = new AbortController();
     signal.addEventListener('abort', () => stopping.abort(), { once: true });
     const listen = options.listen ?? plan?.apiListen;
-    const served = {
+    const served: GatewayTask = {
       paths,
       cluster,
       world,
       renewer,
       listen,
       view: options.view,
+      audit: options.audit,
       apiOnly: plan?.apiOnly,
       signal: stopping.signal,
     };
@@ -93,7 +107,7 @@ export function openGateway(options: OpenGatewayOptions): OpenGateway | undefine
       stopping.abort();
       return task;
     };
-    return { stop, reload: () => renewer.renew() };
+    return { stop, reload: () => renewer.renew(), configure: (settings) => configure(served, settings) };
   } catch (error) {
     fail(error);
     return undefined;
@@ -105,10 +119,56 @@ interface GatewayTask {
   readonly cluster: string;
   readonly world: World;
   readonly renewer: CertificateRenewer;
-  readonly listen: ClusterPlan['apiListen'];
+  listen: ClusterPlan['apiListen'];
   readonly view?: View;
+  readonly audit?: AuditLog;
   readonly apiOnly?: boolean;
   readonly signal: AbortSignal;
+  running?: RunningGateway;
+  /** Why the last attempt could not listen on `listen`. */
+  failure?: TroupeError;
+}
+
+async function configure(task: GatewayTask, { listen, names }: Pick<OpenGatewayOptions, 'listen' | 'names'>) {
+  const { world, renewer, signal } = task;
+  renewer.names = names;
+  if (!task.running && !sameJson(listen, task.listen)) Object.assign(task, { listen, failure: undefined });
+  await poll({ clock: world.clock, delayMs: POLL_MS }, signal, () => task.running ?? task.failure);
+  if (!task.running) throw task.failure ?? new TroupeError('UNAVAILABLE', 'the host is exiting');
+  task.listen = listen;
+  if (!sameJson(listen, task.running.listen)) await move(task, task.running);
+  await renewer.renew();
+}
+
+/** The default listener stays open until the host exits, for the clients that have its address. */
+async function move(task: GatewayTask, running: RunningGateway): Promise<void> {
+  const { paths, world, renewer, listen, signal } = task;
+  const { gateway, exposure, serviceIPs } = running;
+  const next = addressOf(task, true);
+  renewer.addresses = [...new Set([next.address, running.listen?.address ?? LOOPBACK, ...serviceIPs])];
+  await renewer.renew();
+  const closePrevious = await gateway.moveTo(next).catch((error: unknown) => {
+    if (listen) throw error;
+    return gateway.moveTo(addressOf(task, false));
+  });
+  const wasDefault = !running.listen;
+  running.listen = listen;
+  if (!listen)
+    writePrivate(
+      paths.apiPort,
+      `${gateway.port}
+`,
+    );
+  world.trace.log('info', 'the Kubernetes API is served', { url: gateway.url, kubeconfig: paths.kubeconfig });
+  await exposure.announce(next.address, gateway.port);
+  if (wasDefault) return;
+  await world.clock.sleep(HAND_OVER_MS, signal);
+  await closePrevious();
+}
+
+function addressOf({ listen, paths }: GatewayTask, reusesPort: boolean) {
+  if (!listen) return { address: LOOPBACK, port: reusesPort ? savedPort(paths) : 0 };
+  return { address: listen.address, bindAddress: bindAddress(), port: listen.port ?? PORT };
 }
 
 /** Serves until `signal` is aborted, and resolves once everything is closed. */
@@ -129,15 +189,9 @@ async function serveUntilAborted(task: GatewayTask): Promise<void> {
       (attempt) => open(task, client, attempt),
     );
     if (!opened) return;
-    const { gateway, address, serviceIP } = opened;
-    const { url, port } = gateway;
-    trace.log('info', 'the Kubernetes API is served', { url, kubeconfig: paths.kubeconfig });
-    const withdraw = isLoopback(address)
-      ? undefined
-      : publishGatewayEndpoint({ client, clock, trace, address, port, serviceIP, view: task.view });
-    if (!withdraw && task.view && !task.apiOnly)
-      void maintainRelayedEndpoints({ client, clock, trace, serviceIP, view: task.view }, signal);
-    const closeTunnels = acceptTunnels(world, cluster, { host: address, port });
+    const { gateway, exposure } = opened;
+    trace.log('info', 'the Kubernetes API is served', { url: gateway.url, kubeconfig: paths.kubeconfig });
+    await exposure.announce(opened.listen?.address ?? LOOPBACK, gateway.port);
     // In the background: a failing webhook can deny this write, and the API is needed to remove the webhook.
     const publish = () =>
       void retryUntilAborted(
@@ -146,15 +200,16 @@ async function serveUntilAborted(task: GatewayTask): Promise<void> {
         () => publishAuthentication(client, renewer.certificates),
       );
     renewer.attach(gateway, publish);
+    task.running = opened;
     const authority = () => renewer.certificates.signer;
     void runSigner({ client, trace, authority, now: () => renewer.issueTime(), signal });
     while (!signal.aborted) {
       await renewUntilDone(task);
       await sleepOnEitherClock(clock, RENEW_MS, signal);
     }
-    closeTunnels();
+    const withdrawn = exposure.close();
     // The cluster may be stopping too, so the wait for the Endpoints update is limited.
-    await Promise.all([gateway.close(), waitAtMost(clock, WITHDRAW_MS, Promise.resolve(withdraw?.()))]);
+    await Promise.all([gateway.close(), waitAtMost(clock, WITHDRAW_MS, withdrawn)]);
   } finally {
     await client.close();
   }
@@ -162,8 +217,9 @@ async function serveUntilAborted(task: GatewayTask): Promise<void> {
 
 interface RunningGateway {
   readonly gateway: Gateway;
-  readonly address: string;
-  readonly serviceIP: string | undefined;
+  readonly exposure: Exposure;
+  readonly serviceIPs: readonly string[];
+  listen: ClusterPlan['apiListen'];
 }
 
 async function open(task: GatewayTask, client: Client, attempt: number): Promise<RunningGateway> {
@@ -171,27 +227,27 @@ async function open(task: GatewayTask, client: Client, attempt: number): Promise
   const { clock, random, trace, tracer, worker } = world;
   // Loaded lazily, so that a starting host serves its actors first.
   const { startGateway } = await import('../../gateway/index.ts');
-  const address = listen?.address ?? LOOPBACK;
+  const where = addressOf({ ...task, listen }, attempt < SAME_PORT_ATTEMPTS);
   const serviceIPs = await serviceAddresses(client);
-  const previousPort = attempt < SAME_PORT_ATTEMPTS ? savedPort(paths) : 0;
-  const port = listen ? (listen.port ?? PORT) : previousPort;
-  const tls = await renewer.issue([address, ...serviceIPs]);
+  const tls = await renewer.issue([where.address, ...serviceIPs]);
   const gateway = await startGateway({
+    ...where,
     client,
-    address,
-    bindAddress: listen && bindAddress(),
-    port,
     tls,
     clock,
     random,
     trace,
     tracer,
-    audit: auditLogOf(world),
+    audit: task.audit,
     worker,
     omitsItemTypes: task.apiOnly,
+  }).catch((error: unknown) => {
+    if (listen && listen === task.listen && hasCode(error, 'SETUP')) task.failure = error;
+    throw error;
   });
   if (!listen) writePrivate(paths.apiPort, `${gateway.port}\n`);
-  return { gateway, address, serviceIP: serviceIPs[0] };
+  const exposure = new Exposure({ ...task, client, serviceIP: serviceIPs[0] });
+  return { gateway, exposure, serviceIPs, listen };
 }
 
 function renewUntilDone(task: GatewayTask): Promise<void> {

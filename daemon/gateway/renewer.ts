@@ -40,8 +40,10 @@ export interface RenewerOptions {
 export class CertificateRenewer {
   /** Set by the first call of `issue`. */
   certificates!: ApiCertificates;
+  /** The next renewal uses these two. */
+  names: HostNames | undefined;
+  addresses: readonly string[] = [];
   readonly #options: RenewerOptions;
-  #addresses: readonly string[] = [];
   #revoked: readonly CertificateRevocation[] = [];
   #attached: { readonly gateway: Gateway; readonly onRenewed: () => void } | undefined;
   #issued: { readonly inputs: string; readonly atMs: number } | undefined;
@@ -49,16 +51,17 @@ export class CertificateRenewer {
 
   constructor(options: RenewerOptions) {
     this.#options = options;
+    this.names = options.names;
   }
 
   /** Issues the certificates for a server at these addresses, and publishes the authorities for pods. */
   async issue(addresses: readonly string[]): Promise<Tls> {
     const { paths, plan, cluster, world } = this.#options;
-    this.#addresses = addresses;
+    this.addresses = addresses;
     const bucket = await world.store.bucket(bucketsOf(cluster).objects);
     const stored = await readPlainRecord(bucket, revokedCertificatesKey);
     this.#revoked = stored?.record.object.spec?.certificates ?? [];
-    const names = [...addresses, ...(await shareNames(bucket, this.#options.names))];
+    const names = [...addresses, ...(await shareNames(bucket, this.names))];
     const secret = apiAuthoritySecret(paths, plan)!;
     const [inputs, atMs] = [JSON.stringify([secret, names, this.#revoked]), this.issueTime()];
     if (inputs !== this.#issued?.inputs || Math.abs(atMs - this.#issued.atMs) > REUSE_MS) {
@@ -89,7 +92,7 @@ export class CertificateRenewer {
     if (!this.#attached) return;
     const { paths, cluster, isGuest } = this.#options;
     const { gateway, onRenewed } = this.#attached;
-    const tls = await this.issue(this.#addresses);
+    const tls = await this.issue(this.addresses);
     if (!isGuest) writePrivate(paths.kubeconfig, kubeconfigText(cluster, gateway.url, this.certificates));
     gateway.renew(tls);
     onRenewed();

@@ -4,15 +4,18 @@
 import { connectNats } from '../../messaging/nats/index.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { sameJson } from '../../schemas/json.ts';
+import { changeFlags, hasNewFlags, hasOutdatedProcess, needsStopError } from '../change-flags.ts';
 import { connectWithContext } from '../connect.ts';
 import { type Context, loadContext, removeContext, saveContext } from '../context.ts';
 import { nodeConnection } from '../node/node-connection.ts';
-import { directoryFlag } from '../printed-command.ts';
 import { logTails } from '../ready.ts';
 import { checkSameRuntime, supervisorPid } from '../start.ts';
 import { lockDirectory } from '../state/directory-lock.ts';
+import { committedPlan } from '../state/plan-trial.ts';
 import { checkLocation } from '../state/relocation.ts';
 import {
+  type ClusterPlan,
   createStateDirectory,
   nodeResourceNames,
   type PlanSettings,
@@ -22,6 +25,7 @@ import {
   writePlan,
 } from '../state/state-directory.ts';
 import { checkNamesAreFree, removeStateFiles } from '../state/state-files.ts';
+import { undoUnfinishedTrial } from '../supervision/plan-trial-recovery.ts';
 import { isAlive, SUPERVISE } from '../supervision/roles.ts';
 import { spawnRole } from '../supervision/supervised-process.ts';
 import { UsageError } from '../usage-error.ts';
@@ -37,6 +41,8 @@ export interface StartJoinedOptions extends Omit<JoinOptions, 'paths' | 'token'>
   readonly connection?: Context | 'forget';
   readonly directory: string;
   readonly plan: PlanSettings;
+  /** The plan whose remembered flags are part of `plan`. */
+  readonly basedOn?: ClusterPlan;
   readonly withinMs: number;
   /** Receives progress messages. */
   readonly log: (line: string) => void;
@@ -46,28 +52,28 @@ export interface JoinResult {
   readonly cluster: string;
   /** True if the computer had joined before and reused its credential. */
   readonly isRejoin: boolean;
+  /** True if its process was running, and only got the new flags. */
+  readonly wasRunning?: true;
 }
 
 /** Errors: those of joining; `TIMEOUT`, with the end of the logs, if the process does not become ready. */
 export async function startJoined(options: StartJoinedOptions): Promise<JoinResult> {
   const { directory, role, name } = options;
   using lock = await lockDirectory(directory);
-  const previous = readPlan(statePaths(directory));
-  checkLocation(statePaths(directory), previous);
+  const paths = statePaths(directory);
+  const isSupervised = supervisorPid(paths.directory) !== undefined;
+  if (!isSupervised) await undoUnfinishedTrial(paths, options.clock);
+  const previous = committedPlan(paths);
+  checkLocation(paths, previous);
   if (previous && (previous.joined?.role !== role || previous.joined.name !== name)) {
     const occupant = previous.joined ? `${previous.joined.role} "${previous.joined.name}"` : 'something else';
     throw new UsageError(`${directory} belongs to ${occupant}: choose another --directory`, role);
   }
-  if (supervisorPid(statePaths(directory).directory) !== undefined) {
-    throw new UsageError(
-      `${role} "${name}" is already running from ${directory}: run "troupe stop${directoryFlag(directory)}" first`,
-      role,
-    );
-  }
   if (previous) checkSameRuntime(directory, options.plan, previous);
   else checkNamesAreFree(directory, { joined: { role } });
-  const paths = statePaths(directory);
   const connection = await chooseConnection(options, paths);
+  if (previous && (isSupervised || hasOutdatedProcess(paths, previous, { ...previous, ...options.plan })))
+    return changeRunning(options, previous, connection, isSupervised);
   const isRejoin = previous !== undefined && (await hasValidCredential(options, connection));
   if (isRejoin) {
     options.log(`${role} "${name}" has already joined: starting with its saved credential and settings`);
@@ -79,6 +85,32 @@ export async function startJoined(options: StartJoinedOptions): Promise<JoinResu
   for (const warning of await joinPreflight(paths, options.clock)) options.log(`WARNING: ${warning}`);
   await startAndWait(options, paths);
   return { cluster: readPlan(paths)!.cluster, isRejoin };
+}
+
+/** Without a supervisor, a new one first adopts the process with its plan. */
+async function changeRunning(
+  options: StartJoinedOptions,
+  previous: ClusterPlan,
+  connection: Context | undefined,
+  isSupervised: boolean,
+): Promise<JoinResult> {
+  const { role, name, token, log } = options;
+  const paths = statePaths(options.directory);
+  if (token && token.cluster !== previous.cluster)
+    throw new UsageError(
+      `${paths.directory} belongs to cluster "${previous.cluster}": choose another --directory`,
+      role,
+    );
+  if (role === 'node' && !sameJson(connection, await loadContext(paths.connection)))
+    throw needsStopError(paths, '--server', 'the agent is connected with the current address and login');
+  if (token && !(await hasValidCredential(options, connection)))
+    throw needsStopError(paths, `the credential of ${role} "${name}"`, 'its process has loaded it');
+  if (token) log(`${role} "${name}" has already joined: the token is not used`);
+  if (!isSupervised) spawnRole('up', [SUPERVISE], paths).unref();
+  const plan = { ...previous, ...options.plan };
+  if (hasNewFlags(previous, plan))
+    await changeFlags({ ...options, paths }, options.basedOn ?? previous, plan);
+  return { cluster: previous.cluster, isRejoin: true, wasRunning: true };
 }
 
 async function chooseConnection(

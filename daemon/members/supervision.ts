@@ -5,7 +5,7 @@ import type { Clock } from '../../messaging/ports.ts';
 import { retry } from '../../messaging/retry.ts';
 import type { NatsServer, NatsServerOptions } from '../nats-server/index.ts';
 import { isServing } from '../nats-server/nats-server.ts';
-import { type ClusterPlan, type StateDirectory, writePlan } from '../state/state-directory.ts';
+import { type ClusterPlan, readPlan, type StateDirectory, writePlan } from '../state/state-directory.ts';
 import { StoreAccounts } from '../store/inventory.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import { roleProcesses, terminateProcesses } from '../supervision/roles.ts';
@@ -212,6 +212,8 @@ export class MemberSupervision {
     const membership = readMembership(directory);
     if (request.action === 'reset') return this.#prepareReset(membership!, server);
     await checkCanReplicate();
+    // Flags that do not concern the server may have changed since its start.
+    this.#plan = readPlan(this.#options.paths) ?? this.#plan;
     const moved = membership?.replicated ? undefined : await withListen(this.#plan, request.listen, server);
     if (!moved) {
       if (!membership?.replicated) await createList(this.#store, this.#plan, server);

@@ -33,6 +33,10 @@ export function statePaths(directory: string) {
     /** The connection options of `troupe node join`. */
     connection: at('connection.json'),
     plan: at('up.json'),
+    /** Exists while a new plan is on trial. */
+    previousPlan: at('up.json.previous'),
+    /** The socket on which the process takes requests. */
+    control: (role: 'up' | 'host') => at(`${role}.sock`),
     /** The kubeconfig for the Kubernetes API that this computer's host serves. */
     kubeconfig: at('kubeconfig'),
     /** The API's port, which is reused after a restart. */

@@ -47,11 +47,14 @@ export const DEFAULT_BACKUPS_PID = 'default-backups.pid';
 const SUPERVISOR = fileNames(
   PLAN,
   ERASING_PLAN,
-  'context.json last-upload.json',
+  'up.json.previous up.sock up.sock.* context.json last-upload.json',
   UNUSED_FILES,
   processFiles('up'),
 );
-const HOST = fileNames('host-context.json kubeconfig api.port api.key uploads.json', processFiles('host'));
+const HOST = fileNames(
+  'host-context.json host.sock host.sock.* kubeconfig api.port api.key uploads.json',
+  processFiles('host'),
+);
 const NODE = fileNames('node-context.json', processFiles('node'));
 const AGENT = fileNames('node.ready', inside('node', 'agent/* containerd cni volumes defaults.json'));
 const STORAGE = fileNames(VOLUMES, 'node/plugins_registry');

@@ -6,7 +6,6 @@ import { closeSync, openSync, renameSync, statSync } from 'node:fs';
 import { diskSpace } from '../../messaging/nats-server/disk-space.ts';
 import { StoreProbe } from '../../messaging/nats-server/store-probe.ts';
 import { spawnTracked } from '../../messaging/nats-server/tracked-process.ts';
-import type { Member } from '../../messaging/permissions.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { dueOnEitherClock } from '../../messaging/wall-clock.ts';
 import { orElse } from '../../schemas/errors.ts';
@@ -20,9 +19,10 @@ import type { PrivateStore } from '../store/maintenance.ts';
 import { ensurePrepared } from '../store/private-store.ts';
 import { CheckpointRecorder } from '../store/recorder.ts';
 import { MAX_LOG_BYTES } from './log-rotation.ts';
+import { localMembers } from './plan-steps.ts';
 import { type SupervisedProcess, UNEXPECTED_EXIT } from './restart-loop.ts';
 import { isAlive, type Role, roleArguments, roleProcesses, signalProcess } from './roles.ts';
-import { release, STANDBY_VARIABLE } from './standby.ts';
+import { release, STANDBY_VARIABLE, untilLoaded } from './standby.ts';
 import { KEEP_STOPPED, untilHung, WATCHDOG_LIMITS, watchdogEnvironment, watchedProcess } from './watchdog.ts';
 
 const POLL_MS = 200;
@@ -48,8 +48,12 @@ export class SupervisedRole implements SupervisedProcess {
 
   /** Lets the process load its code. It does nothing else until {@link start}, which reports a failure to spawn. */
   prepare(): AsyncDisposable | undefined {
-    if (this.#runningPid() === undefined)
-      this.#standby = orElse(undefined, () => spawnOnStandby(this.name, this.#args, this.#paths));
+    return this.#runningPid() === undefined ? this.prepareSuccessor() : undefined;
+  }
+
+  /** Like {@link prepare}, beside a running process that the caller terminates before {@link start}. */
+  prepareSuccessor(): StandbyProcess | undefined {
+    this.#standby = orElse(undefined, () => spawnOnStandby(this.name, this.#args, this.#paths));
     return this.#standby;
   }
 
@@ -107,6 +111,9 @@ export interface SpawnedProcess {
 
 /** Disposal kills a process that was not released, and waits for its exit. */
 export interface StandbyProcess extends AsyncDisposable {
+  readonly pid: number | undefined;
+  /** Resolves when it has loaded its code, or has exited. */
+  readonly loaded: Promise<void>;
   release(): SpawnedProcess;
 }
 
@@ -124,6 +131,8 @@ export function spawnOnStandby(role: Role, args: readonly string[], paths: State
   const spawned = spawnedProcess(child);
   let isReleased = false;
   return {
+    pid: child.pid,
+    loaded: Promise.race([untilLoaded(child), spawned.exit]),
     release() {
       isReleased = true;
       release(child);
@@ -164,15 +173,6 @@ function spawnedProcess(child: ChildProcess): SpawnedProcess {
     child.once('error', () => resolve());
   });
   return { pid: child.pid, exit, unref: () => child.unref() };
-}
-
-/**
- * Returns the members that run on this computer: a host and a node on the first computer, otherwise the joined role.
- */
-export function localMembers({ node, joined, apiOnly }: ClusterPlan): readonly Member[] {
-  if (joined) return [joined];
-  const host = { role: 'host', name: `${node}-host` } as const;
-  return apiOnly ? [host] : [host, { role: 'node', name: node }];
 }
 
 /** The private nats-server. It is restarted with the same port, credentials and store. */

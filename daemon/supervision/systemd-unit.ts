@@ -61,12 +61,31 @@ export function environmentWarnings(env: NodeJS.ProcessEnv): string[] {
  */
 export async function startUnit(paths: StateDirectory, plan: ClusterPlan): Promise<number | undefined> {
   checkCanInstallUnit(paths.directory);
-  await writeDurably(UNIT_PATH, headerOf(paths.directory) + unitText(paths, plan, process.env.NATS_SERVER));
-  await chmod(UNIT_PATH, 0o644);
+  await writeUnit(paths.directory, unitText(paths, plan, process.env.NATS_SERVER));
   await systemctl('enable', UNIT);
   for (const folder of ['multi-user.target.wants', '.']) await syncPath(`${dirname(UNIT_PATH)}/${folder}`);
   await systemctl('start', UNIT);
   return Number(await systemctl('show', '--property=MainPID', '--value', UNIT)) || undefined;
+}
+
+async function writeUnit(directory: string, text: string): Promise<void> {
+  await writeDurably(UNIT_PATH, headerOf(directory) + text);
+  await chmod(UNIT_PATH, 0o644);
+}
+
+/** Makes the installed unit of this directory, if there is one, wait for the mounts of a new plan. */
+export async function updateUnit({ directory }: StateDirectory, plan: ClusterPlan): Promise<void> {
+  if (!hasInstalledUnit(directory) || !canInstallUnit()) return;
+  const text = readFileSync(UNIT_PATH, 'utf8').slice(headerOf(directory).length);
+  await writeUnit(
+    directory,
+    text.replace(/^RequiresMountsFor=.*$/m, () => mountsLine(directory, plan)),
+  );
+  await systemctl('daemon-reload');
+}
+
+function mountsLine(directory: string, { volumeDirectory }: ClusterPlan): string {
+  return `RequiresMountsFor=${[directory, ...(volumeDirectory ? [volumeDirectory] : [])].map(quoted).join(' ')}`;
 }
 
 /** Stops the installed unit of this directory, if there is one, so that systemd does not restart the supervisor. */
@@ -94,16 +113,17 @@ async function systemctl(...args: string[]): Promise<string> {
 
 export function unitText(
   { directory, log }: StateDirectory,
-  { cluster, criSocket, volumeDirectory }: ClusterPlan,
+  plan: ClusterPlan,
   natsServer: string | undefined,
 ): string {
+  const { cluster, criSocket } = plan;
   const step = (flag: string) => commandLine([programPath(), 'systemd-unit', flag, '--directory', directory]);
   const environment = [`PATH=${systemPath()}`, ...(natsServer ? [`NATS_SERVER=${natsServer}`] : [])];
   return `[Unit]
 Description=Troupe cluster ${quoted(cluster)}
 Wants=network-online.target
 After=network-online.target${criSocket === undefined ? '' : ' containerd.service'}
-RequiresMountsFor=${[directory, ...(volumeDirectory ? [volumeDirectory] : [])].map(quoted).join(' ')}
+${mountsLine(directory, plan)}
 
 [Service]
 Type=exec

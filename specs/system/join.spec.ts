@@ -186,7 +186,7 @@ test('rejects the name of a live node, and lets the node itself rejoin with its 
     );
   }
   const running = await join('node', 'n2', token);
-  expect(running.stderr).toContain('is already running from');
+  expect(running.stdout).toContain('node "n2" is already running in cluster');
   await troupe(['down', '--keep-data', '--directory', machineDirectory('n2')]);
   const rejoined = await join('node', 'n2', '');
   expect([rejoined.code, rejoined.stderr, rejoined.stdout.split('\n').slice(0, 2)]).toEqual([

@@ -46,7 +46,7 @@ test('a second up leaves the cluster running, and flags and objects survive stop
   );
   await client('create configmap kept');
   const [plan, processes] = [readPlan(statePaths(directory)), roleProcesses(directory)];
-  expect(await run('up -d --node c')).toContain('not applied to the running cluster: --node.');
+  expect(await run('up -d --node c', 1)).toContain('--node cannot change while the cluster runs');
   expect(await run('up -d', 0, { NATS_CONTEXT: 'other' })).toContain('NATS_CONTEXT do not apply');
   expect(await run('up -d', 0, { NATS_CONTEXT: 'troupe-a' })).not.toContain('NATS_CONTEXT');
   fs.rmSync(statePaths(directory).ready);

@@ -22,16 +22,37 @@ export interface AuditLogOptions {
 }
 
 export class AuditLog implements AuditDestination {
-  readonly policy: AuditPolicy;
+  policy: AuditPolicy;
   readonly clock: Clock;
   readonly #random: Random;
-  readonly #queues: readonly SinkQueue[];
+  readonly #trace: Trace;
+  #queues: readonly SinkQueue[] = [];
 
   constructor({ policy, sinks, clock, random, trace }: AuditLogOptions) {
     this.policy = policy;
     this.clock = clock;
     this.#random = random;
-    this.#queues = sinks.map((sink) => new SinkQueue(sink, { clock, trace }));
+    this.#trace = trace;
+    void this.configure({ policy, sinks });
+  }
+
+  /** Without a sink, no request is audited. */
+  get isEnabled(): boolean {
+    return this.#queues.length > 0;
+  }
+
+  /** Later events go to these sinks. Waits briefly for those that the previous sinks have queued. Never rejects. */
+  async configure({ policy, sinks }: Pick<AuditLogOptions, 'policy' | 'sinks'>): Promise<void> {
+    const drained = this.close();
+    // Two sinks of one file must not write or rotate it at the same time.
+    const inTurn = (sink: AuditSink): AuditSink => ({
+      name: sink.name,
+      write: (...args) => drained.then(() => sink.write(...args)),
+    });
+    const next = this.isEnabled ? sinks.map(inTurn) : sinks;
+    this.policy = policy;
+    this.#queues = next.map((sink) => new SinkQueue(sink, { clock: this.clock, trace: this.#trace }));
+    await drained;
   }
 
   begin(request: AuditedRequest): RequestAudit {
@@ -55,6 +76,7 @@ export class AuditLog implements AuditDestination {
   }
 
   families(): Family[] {
+    if (!this.isEnabled) return [];
     const samples = (field: 'written' | 'dropped' | 'queuedBytes') =>
       this.#queues.map((queue) => ({ labels: { sink: queue.sink.name }, value: queue[field] }));
     return [
@@ -76,5 +98,5 @@ export class AuditLog implements AuditDestination {
 }
 
 export function auditLogOf({ audit }: World): AuditLog | undefined {
-  return audit instanceof AuditLog ? audit : undefined;
+  return audit instanceof AuditLog && audit.isEnabled ? audit : undefined;
 }

@@ -207,7 +207,7 @@ export class ApiService {
     traceparent?: string,
   ): Promise<ApiReply | undefined> {
     const { host, events, observe } = this.options;
-    const isObserved = observe !== undefined;
+    const isObserved = observe !== undefined && host.world.audit?.isEnabled !== false;
     // The view may not show a new CustomResourceDefinition yet.
     if (!servedKind(host.registry, given.plural)) await host.view.freshness.confirm();
     if (given.plural === DISCOVERY && given.verb === 'get' && given.node === undefined)
