@@ -77,8 +77,7 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
   const given = { limits, replicas, liveness, historyRetention, factRetention, services, loadBalancerPool };
   const stopping = new AbortController();
   try {
-    const audited = options.audit ?? (options.isSupervised ? {} : undefined);
-    audit = audited && openAuditLog(audited, context.cluster, connected.world);
+    audit = hostAuditLog(options, context.cluster, connected.world);
     const ports = { ...connected.world, tracer: tracing?.tracer, audit, worker: workerThread() };
     const { world, gatewayWorld } = withLocalCalls(ports);
     await checkSameStore(world, context.cluster);
@@ -124,9 +123,8 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
     const names = options.tlsSans && { host: name, names: options.tlsSans };
     gateway = openGateway({ ...served, names, audit, world: gatewayWorld, signal: stopping.signal });
     await using _control = await followPlan(options, { gateway, audit, world, cluster: context.cluster });
-    const { replaced } = host.kernel;
-    await untilAborted(AbortSignal.any([signal, replaced]));
-    replaced.throwIfAborted();
+    await untilAborted(AbortSignal.any([signal, host.kernel.replaced]));
+    host.kernel.replaced.throwIfAborted();
     trace.log('info', 'the host is exiting');
     signing?.stop();
     const closed = gateway?.stop();
@@ -139,6 +137,11 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
     await waitAtMost(clock, STOP_MS, nats.close());
     await tracing?.stop();
   }
+}
+
+/** A supervised host has a log without sinks, which a later plan can add. */
+function hostAuditLog({ audit, isSupervised }: HostProcessOptions, cluster: string, world: World) {
+  return audit || isSupervised ? openAuditLog(audit ?? {}, cluster, world) : undefined;
 }
 
 interface LiveParts {

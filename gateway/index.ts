@@ -1,6 +1,5 @@
 // The gateway serves the Kubernetes API over HTTPS, for kubectl and other Kubernetes clients. It is stateless: it
 // translates each request into one or a few requests to the cluster's NATS API, so any number of gateways can run.
-import { lookup } from 'node:dns/promises';
 import type { AuditLog } from '../actors/access/audit/log.ts';
 import type { Client } from '../client/index.ts';
 import type { Clock, Random, TaskWorker, Trace } from '../messaging/ports.ts';
@@ -10,11 +9,12 @@ import { audited } from './audit.ts';
 import { GatewayFlowControl } from './flow-control.ts';
 import { NodeLeases } from './kubelet/node-leases.ts';
 import { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts';
+import { type GatewayAddress, Listeners } from './listeners.ts';
 import { SharedWatches } from './objects/shared-watches.ts';
 import { Aggregation } from './proxy/aggregation.ts';
 import { handleHttpRequest } from './request-handler.ts';
 import { createRoutes } from './routes.ts';
-import { type HttpsServer, listen, type ServerOptions, type Tls } from './server.ts';
+import type { Tls } from './server.ts';
 import { Upgrade } from './streams/index.ts';
 import { GatewayTelemetry } from './telemetry.ts';
 
@@ -52,7 +52,7 @@ export interface Gateway {
    * @internal Listens on this address too, which becomes that of `url`. Resolves to a function that closes the
    * previous listener. Errors: `SETUP`.
    */
-  moveTo(next: Pick<GatewayOptions, 'address' | 'bindAddress' | 'port'>): Promise<() => Promise<void>>;
+  moveTo(next: GatewayAddress): Promise<() => Promise<void>>;
   /** Ends watches and streams, and closes every connection. */
   close(): Promise<void>;
 }
@@ -65,8 +65,7 @@ export interface Gateway {
  * console.log(gateway.url); // https://127.0.0.1:6443
  */
 export async function startGateway(options: GatewayOptions): Promise<Gateway> {
-  const { client, clock, random, trace, audit, omitsItemTypes } = options;
-  let { tls } = options;
+  const { client, tls, clock, random, trace, audit, omitsItemTypes } = options;
   const limits = { ...GATEWAY_LIMITS, ...options.limits };
   const shutdown = sharedAbortController();
   const aggregation = new Aggregation({ client, random }, tls.proxyClient);
@@ -80,7 +79,8 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     telemetry,
   );
   const world = { client, routes, clock, trace, limits, flowControl, shutdown: shutdown.signal };
-  const serving: Omit<ServerOptions, 'address' | 'port' | 'tls'> = {
+  const listeners = new Listeners({
+    tls,
     clock,
     trace,
     limits,
@@ -96,42 +96,24 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
         ),
       );
     },
-  };
-  /** By the IP address and port on which each listens. */
-  const servers = new Map<string, HttpsServer>();
-  let current = { url: '', port: 0, key: '' };
-  const moveTo: Gateway['moveTo'] = async ({ address, bindAddress = address, port }) => {
-    // A name that does not resolve fails when the server listens.
-    const ip = (await lookup(bindAddress).catch(() => undefined))?.address ?? bindAddress;
-    const server =
-      servers.get(`${ip} ${port}`) ?? (await listen({ ...serving, address: bindAddress, port, tls }));
-    const host = address.includes(':') ? `[${address}]` : address;
-    const { key } = current;
-    current = { url: `https://${host}:${server.port}`, port: server.port, key: `${ip} ${server.port}` };
-    servers.set(current.key, server);
-    return async () => {
-      const previous = key === current.key ? undefined : servers.get(key);
-      if (previous && servers.delete(key)) await previous.close();
-    };
-  };
-  await moveTo(options);
+  });
+  await listeners.moveTo(options);
   return {
     get url() {
-      return current.url;
+      return listeners.url;
     },
     get port() {
-      return current.port;
+      return listeners.port;
     },
-    moveTo,
+    moveTo: (next) => listeners.moveTo(next),
     renew(next) {
-      tls = next;
       aggregation.certificate = next.proxyClient;
-      for (const server of servers.values()) server.renew(next);
+      listeners.renew(next);
     },
-    async close() {
+    close: () => {
       shutdown.abort();
       nodeLeases.close();
-      await Promise.all([...servers.values()].map((server) => server.close()));
+      return listeners.close();
     },
   };
 }

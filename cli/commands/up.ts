@@ -153,15 +153,8 @@ export const command: CommandDefinition<UpFlags> = {
     const merged = mergeFlags(flags, previous);
     if (merged.inherited.length > 0) progress.log(inheritedLine(merged.inherited));
     const wasRunning = roleProcesses(directory).length > 0;
-    const start = (given: UpFlags) =>
-      startFromFlags(session, {
-        directory,
-        cluster,
-        keys,
-        previous,
-        ...mergeFlags(given, previous),
-        progress,
-      });
+    const fixed = { directory, cluster, keys, previous, progress };
+    const start = (given: UpFlags) => startFromFlags(session, { ...fixed, ...mergeFlags(given, previous) });
     const joining = token && { token, directory, flags, progress, start };
     const up = await (joining
       ? (await import('../members/join.ts')).joinAndStart(session, joining)
