@@ -12,7 +12,11 @@ import { pushTraefik } from '../support/traefik.ts';
 jest.setTimeout(600_000);
 
 const MACHINES = ['n1', 'n2', 'n3'];
-const GUIDES = ['wireguard', 'https'].map((name) => readFileSync(`docs/guides/${name}.md`, 'utf8')).join('');
+/** acme.spec.ts runs the section on automatic certificates. */
+const GUIDES = ['wireguard', 'https']
+  .map((name) => readFileSync(`docs/guides/${name}.md`, 'utf8'))
+  .join('')
+  .replace(/^## Get certificates automatically.*?(?=^## )/ms, '');
 const blocks = [...GUIDES.matchAll(/^```(?:sh|ini)\n(.*?)^```$/gms)].map(([, text]) => text!);
 const unused = new Set(blocks);
 /** Machines exchange nothing but WireGuard's packets and requests for the sites, so all else must use the tunnel. */
