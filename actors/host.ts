@@ -26,6 +26,7 @@ import { RBAC_DEFINITIONS, RoleBinding } from './access/roles.ts';
 import { AccessService } from './access/service.ts';
 import { ServiceAccount } from './access/service-account/actor.ts';
 import { defaultAccount } from './access/service-account/namespace-defaults.ts';
+import { k3sClasses } from './admission/k3s-classes.ts';
 import { LimitRange } from './admission/limit-range.ts';
 import { ADMISSION_POLICIES } from './admission/policies/policies.ts';
 import { PriorityClass, SYSTEM_PRIORITY_CLASSES } from './admission/priority/actor.ts';
@@ -248,6 +249,7 @@ function builtInDefinitions(ranges: ServiceRanges, options: StartHostOptions): A
     if (extraPlugin && definition === RuntimeClass)
       return { ...definition, admission: [...admissionOf(definition), extraPlugin] };
     if (isApiOnly) return apiOnly(definition);
+    if (definition === StorageClass) return { ...definition, admission: [k3sClasses] };
     const isDisabled = disabledControllers?.some((name) => name === definition.kind.kind);
     return isDisabled ? withoutController(definition) : definition;
   });

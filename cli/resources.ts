@@ -2,6 +2,7 @@
 
 import { type Client, kindNamed } from '../client/index.ts';
 import { hasCode } from '../schemas/errors.ts';
+import { resourceHint } from '../schemas/k3s-hints.ts';
 import type { Kind } from '../schemas/kind.ts';
 import { BUILT_IN, exactPlural, isSharedName, type KindTable } from '../schemas/kind-table.ts';
 import { errorText, UsageError, withOneLine } from './errors.ts';
@@ -86,6 +87,7 @@ export function resolveKindName(word: string, table = BUILT_IN): Kind {
     return kindNamed(word, table);
   } catch (error) {
     if (!hasCode(error, 'UNSUPPORTED')) throw error;
+    if (resourceHint(word)) throw new UsageError(error.message);
     const plurals = table.preferred.map(({ resource, plural }) => resource ?? plural);
     const singulars = table.preferred.map(({ singular }) => singular);
     const suggestion = suggestionText(word, plurals) || suggestionText(word, singulars);

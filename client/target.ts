@@ -2,9 +2,10 @@
 
 import type { ActorId } from '../messaging/identity.ts';
 import { TroupeError } from '../schemas/errors.ts';
+import { resourceHint } from '../schemas/k3s-hints.ts';
 import { groupOf, type Kind } from '../schemas/kind.ts';
 import { BUILT_IN, exactPlural } from '../schemas/kind-table.ts';
-import { missingType } from '../schemas/missing-type.ts';
+import { missingType, noMatchingKind } from '../schemas/missing-type.ts';
 import type { KubeObject } from '../schemas/object.ts';
 
 export const DEFAULT_NAMESPACE = 'default';
@@ -20,8 +21,9 @@ export function qualifiedKindName(kind: KindName): string {
 /** Resolves a name such as `po`, `pod`, `pods` or `Pod` to its kind. Errors: `UNSUPPORTED`. */
 export function kindNamed(kindName: string, kinds = BUILT_IN): Kind {
   const kind = kinds.find(kindName);
-  if (!kind) throw new TroupeError('UNSUPPORTED', `the server doesn't have a resource type "${kindName}"`);
-  return kind;
+  if (kind) return kind;
+  const text = `the server doesn't have a resource type "${kindName}"`;
+  throw new TroupeError('UNSUPPORTED', text + resourceHint(kindName));
 }
 
 /** Parses `default/web` or `web` into an identity. Cluster-scoped kinds use only the name. */
@@ -55,10 +57,7 @@ export function identifyObject(
     throw missingType(field, object);
   }
   const kind = kinds.of(object);
-  if (!kind) {
-    const text = `no matches for kind "${object.kind}" in version "${object.apiVersion}"`;
-    throw new TroupeError('UNSUPPORTED', text);
-  }
+  if (!kind) throw noMatchingKind(object, kinds.all);
   const { name, namespace: given } = (object.metadata ?? {}) as Partial<KubeObject['metadata']>;
   const id = {
     plural: kind.plural,

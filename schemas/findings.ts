@@ -7,6 +7,8 @@ const MAX_LISTED = 100;
 const MAX_QUOTED_CHARS = 500;
 /** Replaces a confidential value in errors. The text is Kubernetes'. */
 export const REDACTED = '<secret contents redacted>';
+/** The message of a cause with the reason `FieldUnknown` starts with this. A hint may follow. */
+export const UNKNOWN_FIELD = 'unknown field';
 
 /**
  * Formats a value as Kubernetes quotes it in an error: strings in quotes, objects as JSON. Long values are truncated.

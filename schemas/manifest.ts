@@ -1,7 +1,9 @@
 // Reads manifests as kubectl does. Each remembers the lines of its fields, so that errors can name the file and line.
+
 import * as E from 'fp-ts/lib/Either.js';
 import { isMap, isScalar, isSeq, LineCounter, type Node } from 'yaml';
 import { type Cause, TroupeError } from './errors.ts';
+import { UNKNOWN_FIELD } from './findings.ts';
 import { isPlainObject } from './json.ts';
 import { hintFor, syntaxError, syntaxErrorMessage, syntaxTrees } from './yaml/syntax.ts';
 import { ValueReader } from './yaml/values.ts';
@@ -152,6 +154,6 @@ export function locatedCauses({ details: { causes = [] } }: TroupeError, manifes
 }
 
 function causeText({ reason, field, message }: Cause): string {
-  if (reason === 'FieldUnknown') return `${message} "${field}"`;
+  if (reason === 'FieldUnknown') return `${UNKNOWN_FIELD} "${field}"${message.slice(UNKNOWN_FIELD.length)}`;
   return field ? `${field}: ${message}` : message;
 }

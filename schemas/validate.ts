@@ -3,12 +3,13 @@
 
 import * as E from 'fp-ts/lib/Either.js';
 import { type Cause, TroupeError } from './errors.ts';
-import { causesText, Findings, quote } from './findings.ts';
+import { causesText, Findings, quote, UNKNOWN_FIELD } from './findings.ts';
 import { isPlainObject, isTooDeep, MAX_DEPTH } from './json.ts';
+import { fieldHint } from './k3s-hints.ts';
 import type { Kind } from './kind.ts';
 import { kindOf } from './kind-table.ts';
 import { checkMetadata, checkMetadataUpdate } from './metadata-rules.ts';
-import { missingType } from './missing-type.ts';
+import { missingType, noMatchingKind } from './missing-type.ts';
 import type { KubeObject } from './object.ts';
 import { dropZeroValues, keepStoredZeroValues } from './zero-values.ts';
 
@@ -79,7 +80,7 @@ export function checkDecoded(
     for (const cause of findings.causes) findings.warn(causesText([cause]));
   }
   if (stored) keepStoredZeroValues(stored, complete, found);
-  const warnings = findings.unknown.map((field) => `unknown field ${quote(field)}`);
+  const warnings = findings.unknown.map((field) => unknownFieldText(found, field));
   warnings.push(...findings.warnings);
   if (found.warning) warnings.push(found.warning);
   return E.right({ object: complete, warnings });
@@ -103,7 +104,7 @@ export function validateUpdate(
   after: KubeObject,
   kind: Kind | undefined = kindOf(after),
 ): E.Either<TroupeError, KubeObject> {
-  if (kind === undefined) return E.left(noMatch(after.apiVersion, after.kind));
+  if (kind === undefined) return E.left(noMatchingKind(after));
   const findings = new Findings(kind.confidential);
   checkMetadataUpdate(before.metadata, after.metadata, findings);
   kind.updateRules?.(before, after, findings);
@@ -117,13 +118,17 @@ export function invalid(kind: Kind, name: string, causes: readonly Cause[]): Tro
   return new TroupeError('INVALID', text, { details: { name, kind: kind.kind, causes } });
 }
 
+export function unknownFieldText(kind: Kind, field: string): string {
+  return `${UNKNOWN_FIELD} ${quote(field)}${fieldHint(kind, field)}`;
+}
+
 function unknownFields(kind: Kind, object: KubeObject, findings: Findings): TroupeError {
   const version = kind.apiVersion.split('/').at(-1);
-  const listed = findings.unknown.map((field) => `unknown field ${quote(field)}`);
+  const listed = findings.unknown.map((field) => unknownFieldText(kind, field));
   const head = `${kind.kind} in version ${quote(version)} cannot be handled as a ${kind.kind}`;
   const causes = findings.unknown.map((field) => ({
     reason: 'FieldUnknown',
-    message: 'unknown field',
+    message: `${UNKNOWN_FIELD}${fieldHint(kind, field)}`,
     field,
   }));
   return new TroupeError('BAD_REQUEST', `${head}: strict decoding error: ${listed.join(', ')}`, {
@@ -142,17 +147,13 @@ function kindFor(value: unknown, own?: Kind): Kind | TroupeError {
   if (typeof kind !== 'string' || kind === '') return missingType('kind', value);
   if (typeof apiVersion !== 'string' || apiVersion === '') return missingType('apiVersion', value);
   if (own && kind === own.kind && apiVersion === own.apiVersion) return own;
-  return kindOf({ apiVersion, kind }) ?? noMatch(apiVersion, kind);
+  return kindOf({ apiVersion, kind }) ?? noMatchingKind({ apiVersion, kind });
 }
 
 /** Describes a value without its content, because a list or string may contain Secrets. */
 function outlineOf(value: unknown): string {
   if (Array.isArray(value) && value.length > 0) return '[…]';
   return typeof value === 'string' ? '"…"' : quote(value);
-}
-
-function noMatch(apiVersion: string, kind: string): TroupeError {
-  return new TroupeError('UNSUPPORTED', `no matches for kind ${quote(kind)} in version ${quote(apiVersion)}`);
 }
 
 function nameOf(object: KubeObject): string {

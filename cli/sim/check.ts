@@ -171,11 +171,12 @@ async function runCheck(
   await using revisions = new Revisions(io);
   const sides = await revisions.sidesOf(paths, { ...flags, namespace });
   if (flags.fix) checkFixable(paths);
-  const input = await loadInput({ ...sides, recursive, namespace, waits: flags.wait });
+  const loaded = await loadInput({ ...sides, recursive, namespace, waits: flags.wait });
   const config = readConfig(
-    input,
+    loaded,
     flags.config === undefined ? undefined : await readDocument(session, flags.config),
   );
+  const input = loaded.withProfile(config.cluster.profile);
   await using pool = new WorkerPool(workers ?? availableParallelism(), [], io);
   const map: CheckOptions['map'] = (items, work) =>
     pool.map(

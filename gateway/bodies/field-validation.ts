@@ -1,7 +1,6 @@
 // Applies `fieldValidation` to repeated keys. Only the gateway sees them, because it decodes such a body for the host.
 import { TroupeError } from '../../schemas/errors.ts';
-import { quote } from '../../schemas/findings.ts';
-import { decodeObject } from '../../schemas/validate.ts';
+import { decodeObject, unknownFieldText } from '../../schemas/validate.ts';
 import { decodeBody } from './decode.ts';
 
 const MAX_LISTED = 20;
@@ -24,7 +23,10 @@ export function decodeChecked(
   if (fieldValidation !== 'Strict' || warnings.length === 0) return { value, warnings };
   // Kubernetes reports the unknown fields of an object in the same error.
   const decoded = method === 'PATCH' ? undefined : decodeObject(value, { strict: false });
-  const unknown = decoded?._tag === 'Right' ? decoded.right.findings.unknown : [];
-  const problems = [...unknown.map((field) => `unknown field ${quote(field)}`), ...warnings];
+  const unknown =
+    decoded?._tag === 'Right'
+      ? decoded.right.findings.unknown.map((field) => unknownFieldText(decoded.right.kind, field))
+      : [];
+  const problems = [...unknown, ...warnings];
   throw new TroupeError('BAD_REQUEST', `strict decoding error: ${problems.join(', ')}`);
 }

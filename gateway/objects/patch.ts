@@ -1,6 +1,8 @@
 // Handles PATCH requests. The media type of the body selects the patch type.
+
 import type { Client } from '../../client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { UNKNOWN_FIELD } from '../../schemas/findings.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { booleanParam } from '../query.ts';
 import { type GatewayRequest, mediaTypeOf } from '../request.ts';
@@ -44,7 +46,9 @@ export async function patchObject(
 function throwApplyError(error: unknown): never {
   const causes = error instanceof TroupeError ? (error.details.causes ?? []) : [];
   if (causes[0]?.reason !== 'FieldUnknown') throw error;
-  const fields = causes.map(({ field }) => `.${field}: field not declared in schema`);
+  const fields = causes.map(
+    ({ field, message }) => `.${field}: field not declared in schema${message.slice(UNKNOWN_FIELD.length)}`,
+  );
   const { code, details } = error as TroupeError;
   throw new TroupeError(code, `failed to create typed patch object: ${fields.join(', ')}`, { details });
 }

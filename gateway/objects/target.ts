@@ -3,6 +3,7 @@
 import type { Discovery } from '../../client/discovery.ts';
 import type { ActorId } from '../../messaging/identity.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { kindHint } from '../../schemas/k3s-hints.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import { BUILT_IN } from '../../schemas/kinds.ts';
 
@@ -27,15 +28,17 @@ export async function resolveApiPath(params: PathParams, kinds: Discovery): Prom
     return resolveApiPath({ version, group, plural: 'namespaces', name: namespace, part: plural }, kinds);
   }
   const groupVersion = group === undefined ? version! : `${group}/${version}`;
-  const kind = BUILT_IN.at(groupVersion, plural) ?? (await kinds.refresh()).at(groupVersion, plural);
-  if (!kind || (namespace !== '' && !kind.namespaced)) throw resourceNotFound();
+  const served = BUILT_IN.at(groupVersion, plural) ? BUILT_IN : await kinds.refresh();
+  const kind = served.at(groupVersion, plural);
+  if (!kind) throw resourceNotFound(kindHint(groupVersion, plural, served.all));
+  if (namespace !== '' && !kind.namespaced) throw resourceNotFound();
   if (kind.namespaced && namespace === '' && name !== '') throw resourceNotFound();
   return { kind, id: { plural: kind.plural, namespace, name }, subresource: part };
 }
 
 /** Uses kube-apiserver's wording, because kubectl prints the server's message. */
-export function resourceNotFound(): TroupeError {
-  return new UnknownPathError('NOT_FOUND', 'the server could not find the requested resource');
+export function resourceNotFound(hint = ''): TroupeError {
+  return new UnknownPathError('NOT_FOUND', `the server could not find the requested resource${hint}`);
 }
 
 /** The gateway serves nothing at the path, as opposed to a missing object. */

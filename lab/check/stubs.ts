@@ -1,25 +1,35 @@
 // Adds what a real cluster has and the manifests do not: StorageClasses, CustomResourceDefinitions, and what their
 // own workloads create.
+import { kindHint, nameHint } from '../../schemas/k3s-hints.ts';
 import { groupOf } from '../../schemas/kind.ts';
 import { BUILT_IN } from '../../schemas/kinds.ts';
 import { labelErrors, subdomainErrors } from '../../schemas/names.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { FALLBACK_CLASS } from '../../schemas/volume/default-class.ts';
+import type { ProfileName } from '../scenarios/scenario.ts';
 import { networkDiskClass } from '../sim/network-disks.ts';
 import { createdStubs, isMisspelling, type Stub } from './created-stubs.ts';
 import { fieldsOf, valueAt } from './patch.ts';
+
+type HintedStub = Stub & { readonly hint: string };
 
 export const ANY_SCHEMA = {
   openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true },
 };
 const BUILT_IN_GROUPS = new Set(BUILT_IN.all.map(groupOf));
 
-/** The objects have not been validated yet, so any field may have any type. */
-export function stubsFor(objects: readonly KubeObject[]): Stub[] {
-  return [...classStubs(objects), ...definitionStubs(objects), ...createdStubs(objects)];
+/**
+ * The objects have not been validated yet, so any field may have any type. With the profile `troupe`, what k3s and its
+ * add-ons provide gets no stub, so the API refuses it as a cluster would.
+ */
+export function stubsFor(objects: readonly KubeObject[], profile?: ProfileName): Stub[] {
+  const installed = [...classStubs(objects), ...definitionStubs(objects)]
+    .filter(({ hint }) => !hint || profile !== 'troupe')
+    .map(({ object, assumption, hint }) => ({ object, assumption: assumption + hint }));
+  return [...installed, ...createdStubs(objects)];
 }
 
-function classStubs(objects: readonly KubeObject[]): Stub[] {
+function classStubs(objects: readonly KubeObject[]): HintedStub[] {
   const ofKind = (kind: string): KubeObject[] => objects.filter((object) => object.kind === kind);
   const classesIn = (holders: readonly KubeObject[]): unknown[] =>
     holders.flatMap(({ spec }) =>
@@ -36,11 +46,12 @@ function classStubs(objects: readonly KubeObject[]): Stub[] {
     .map((name) => ({
       object: networkDiskClass(name),
       assumption: `StorageClass ${name} exists and provisions zonal network disks`,
+      hint: nameHint('StorageClass', name),
     }));
 }
 
 /** An unknown kind or version in a built-in group is a mistake, and so is a version that a given definition lacks. */
-function definitionStubs(objects: readonly KubeObject[]): Stub[] {
+function definitionStubs(objects: readonly KubeObject[]): HintedStub[] {
   const defined = objects
     .filter(({ kind }) => kind === 'CustomResourceDefinition')
     .map(({ spec }) => `${valueAt(spec, 'names.kind')}.${spec?.group}`);
@@ -61,6 +72,7 @@ function definitionStubs(objects: readonly KubeObject[]): Stub[] {
   return [...missing].map(([key, { group, kind, versions }]) => ({
     object: definitionOf(group, kind, [...versions]),
     assumption: `The CustomResourceDefinition of ${key} exists. Its objects are not validated or reconciled`,
+    hint: kindHint(`${group}/`, kind),
   }));
 }
 

@@ -44,6 +44,7 @@ const FIRST_KINDS = [
   'CustomResourceDefinition',
   'PriorityClass',
   'StorageClass',
+  'IngressClass',
   'ServiceAccount',
 ];
 

@@ -1,6 +1,7 @@
 // What is wrong with an object of each kind other than Pod, and which objects may have caused it. Pure.
 
 import { stuckConditionOf } from '../custom/stuck.ts';
+import { nameHint } from '../k3s-hints.ts';
 import type { Kinds } from '../kind-types.ts';
 import { BUILT_IN } from '../kinds.ts';
 import { DNS_UNAVAILABLE, HEARTBEAT_LATE, POD_NETWORK_UNAVAILABLE, SHARES_UNAVAILABLE } from '../node.ts';
@@ -255,7 +256,11 @@ const claim: Rule<Kinds['persistentvolumeclaims']> = (object, objects) => {
   if (lost || phase === 'Bound') return lost;
   if (phase === 'Lost') return failure('ClaimLost', 'its volume no longer exists');
   if (name && lookUp('StorageClass', '', name, objects).isMissing)
-    return failure('StorageClassNotFound', `StorageClass "${name}" does not exist`, 'spec.storageClassName');
+    return failure(
+      'StorageClassNotFound',
+      `StorageClass "${name}" does not exist${nameHint('StorageClass', name)}`,
+      'spec.storageClassName',
+    );
   const event = eventAbout(object, ['ProvisioningFailed', 'FailedBinding', 'VolumeMismatch'], objects);
   return event ? failure(event.reason!, event.message) : waiting('Pending', 'it is not bound yet');
 };

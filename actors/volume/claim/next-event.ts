@@ -7,6 +7,7 @@
 
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { sameJson } from '../../../schemas/json.ts';
+import { nameHint } from '../../../schemas/k3s-hints.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import { isFallbackClass } from '../../../schemas/volume/default-class.ts';
@@ -122,7 +123,7 @@ function forPending(
   if (!spec.storageClassName) return wait('Normal', 'FailedBinding', NO_VOLUME);
   if (!storageClass) {
     const message = `storageclass.storage.k8s.io "${spec.storageClassName}" not found`;
-    return wait('Warning', 'ProvisioningFailed', message);
+    return wait('Warning', 'ProvisioningFailed', message + nameHint('StorageClass', spec.storageClassName));
   }
   return planProvisioning(claim, storageClass, table, isDelayed ? node : undefined);
 }

@@ -45,10 +45,11 @@ export async function check(
     previous,
     waits,
   });
+  const config = readConfig(input);
   const replays: ReplayFile[] = [];
   const report = await checkApplication({
-    input,
-    config: readConfig(input),
+    input: input.withProfile(config.cluster.profile),
+    config,
     seed: 1,
     only,
     failOn,
