@@ -38,6 +38,11 @@ export function withoutTracking({ finalizers = [] }: Pick<ObjectMeta, 'finalizer
 /** On an OrderedReady StatefulSet, `"true"`: as in Kubernetes, no pod is updated while any pod is unavailable. */
 export const UPDATE_WHEN_READY = 'troupe.dev/update-when-ready';
 
+/** On a Deployment, DaemonSet or StatefulSet, `"true"`: it rolls when a ConfigMap or Secret of its pods changes. */
+export const RESTART_ON_CHANGE = 'troupe.dev/restart-on-change';
+/** On the pod template of such a workload: a digest of those objects. */
+export const CONFIGURATION_DIGEST = 'troupe.dev/configuration-digest';
+
 /** On a pod template: the time of the last `rollout restart`. */
 export const RESTARTED = 'kubectl.kubernetes.io/restartedAt';
 

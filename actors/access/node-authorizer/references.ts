@@ -1,6 +1,7 @@
 // Lists the ConfigMaps, Secrets and claims that a pod's spec references, which its node may therefore read. Pure.
 
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import { configurationSourcesOf } from '../../../schemas/pod/configuration.ts';
 import { type Pod, podSpecOf } from '../../../schemas/pod/kind.ts';
 import { claimNameOf } from '../../../schemas/pod/volume-claims.ts';
 
@@ -16,30 +17,10 @@ export function referencedKeys(pod: Pod): ReadonlySet<string> {
   };
   const spec = podSpecOf(pod);
   for (const { name } of spec.imagePullSecrets ?? []) add('secrets', name);
-  for (const { env = [], envFrom = [] } of [
-    ...(spec.initContainers ?? []),
-    ...(spec.containers ?? []),
-    ...(spec.ephemeralContainers ?? []),
-  ]) {
-    for (const { valueFrom } of env) {
-      add('configmaps', valueFrom?.configMapKeyRef?.name);
-      add('secrets', valueFrom?.secretKeyRef?.name);
-    }
-    for (const { configMapRef, secretRef } of envFrom) {
-      add('configmaps', configMapRef?.name);
-      add('secrets', secretRef?.name);
-    }
-  }
+  for (const { plural, name } of configurationSourcesOf(spec)) add(plural, name);
   for (const volume of spec.volumes ?? []) {
-    const { configMap, secret, projected, csi } = volume;
     add('persistentvolumeclaims', claimNameOf(pod, volume));
-    add('configmaps', configMap?.name);
-    add('secrets', secret?.secretName);
-    add('secrets', csi?.nodePublishSecretRef?.name);
-    for (const source of projected?.sources ?? []) {
-      add('configmaps', source.configMap?.name);
-      add('secrets', source.secret?.name);
-    }
+    add('secrets', volume.csi?.nodePublishSecretRef?.name);
   }
   return keys;
 }

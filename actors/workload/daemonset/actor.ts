@@ -6,6 +6,7 @@ import { type DaemonSet as Daemons, daemonSetKind } from '../../../schemas/workl
 import type { PerformEffect, State } from '../../machines/index.ts';
 import { defineKind } from '../../resources/index.ts';
 import { createWorkloadPods, deleteWorkloadPods } from '../pods.ts';
+import { configurationWatches, restartOnChange, restartPods } from '../restart-on-change.ts';
 import { ControllerMessage } from '../revisioned-set/events.ts';
 import { controllerMachine } from '../revisioned-set/machine.ts';
 import { adoption, OWNS } from '../revisioned-set/observe.ts';
@@ -29,9 +30,10 @@ export const DaemonSet = defineKind({
   machine: controllerMachine(strategy),
   events: ControllerMessage,
   owns: OWNS,
-  watches: [adoption.orphans, nodeChanges],
+  watches: [...configurationWatches, adoption.orphans, nodeChanges],
   observe: observePods,
   firstVersion: 3,
-  effects: { createPods: createDaemonPods, deletePods: deleteWorkloadPods },
+  effects: { createPods: createDaemonPods, deletePods: deleteWorkloadPods, restartPods },
   status: (state: State) => daemonStatus(state),
+  admission: restartOnChange,
 });

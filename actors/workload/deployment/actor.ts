@@ -4,6 +4,7 @@ import { deploymentKind } from '../../../schemas/workload/deployment.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import { defineKind } from '../../resources/index.ts';
 import { limitReplicas } from '../limits.ts';
+import { configurationWatches, restartOnChange, restartPods } from '../restart-on-change.ts';
 import { deploymentEffects } from './effects.ts';
 import { DeploymentMessage } from './events.ts';
 import { deploymentMachine } from './machine.ts';
@@ -15,11 +16,11 @@ export const Deployment = defineKind({
   machine: deploymentMachine,
   events: DeploymentMessage,
   owns: [{ kind: replicaSetKind, summary: setSummary }],
-  watches: [adoption.orphans],
+  watches: [...configurationWatches, adoption.orphans],
   observe: observeSets,
   firstVersion: 3,
-  effects: deploymentEffects,
+  effects: { ...deploymentEffects, restartPods },
   status: deploymentStatus,
   statusOwnership: { ownConditions: ['Available', 'Progressing', 'ReplicaFailure'] },
-  admission: limitReplicas(),
+  admission: [limitReplicas(), restartOnChange],
 });

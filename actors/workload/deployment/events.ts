@@ -2,6 +2,7 @@
 // event.
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
+import type { ConfigurationChanged } from '../restart-on-change.ts';
 
 const ObservedReplicaSet = t.intersection(
   [
@@ -56,4 +57,7 @@ export const DeploymentRefused = t.type(
 
 export const DeploymentMessage = t.union([DeploymentObserved, DeploymentCollided, DeploymentRefused]);
 
-export type DeploymentEvent = t.TypeOf<typeof DeploymentMessage> | { readonly type: 'deployment.overdue' };
+export type DeploymentEvent =
+  | t.TypeOf<typeof DeploymentMessage>
+  | ConfigurationChanged
+  | { readonly type: 'deployment.overdue' };

@@ -56,6 +56,7 @@ export const deploymentMachine = setup({
   types: machineTypes<DeploymentContext, DeploymentEvent>(),
   actions: {
     ...kernelEffects,
+    restartPods: effect<{ digest: string }>(),
     createSet: effect<Pick<DeploymentContext, 'setToCreate'>>(),
     scaleSets: effect<Pick<DeploymentContext, 'scaleRequests'>>(),
     deleteSets: effect<{ sets: DeploymentContext['setsToDelete'] }>(),
@@ -114,6 +115,7 @@ export const deploymentMachine = setup({
       }),
     },
     'deployment.overdue': { actions: ['checkProgress', 'setProgressDeadline'] },
+    'configuration.changed': { actions: { type: 'restartPods', params: ({ event }) => event } },
     'dependents.outdated': { actions: { type: 'writeObjects', params: ({ event }) => event } },
     'object.deleted': '.gone',
   },

@@ -12,6 +12,7 @@ import type { ViewEntry } from '../../runtime/index.ts';
 import { type Adoptable, Adoption } from '../adoption.ts';
 import { requeueAfter } from '../back-off.ts';
 import type { SetContext } from '../replicaset/plan.ts';
+import { type ConfigurationChanged, observeConfiguration } from '../restart-on-change.ts';
 import type { DeploymentObserved, ObservedReplicaSet } from './events.ts';
 import type { DeploymentContext } from './plan.ts';
 import { compareRevisions, parseRevision } from './revision.ts';
@@ -30,10 +31,14 @@ export const adoption = new Adoption(replicaSetKind, setSummary);
 
 export function observeSets(
   scope: ObserveScope<DeploymentContext>,
-): DeploymentObserved | DependentsOutdated | undefined {
+): DeploymentObserved | DependentsOutdated | ConfigurationChanged | undefined {
   requeueAfter(scope.context.refusal, scope);
   const owned = scope.owned(replicaSetKind);
-  return adoption.observe(scope, owned) ?? toObservedEvent(scope, owned.map(setSummary));
+  return (
+    adoption.observe(scope, owned) ??
+    observeConfiguration(scope) ??
+    toObservedEvent(scope, owned.map(setSummary))
+  );
 }
 
 function toObservedEvent(

@@ -4,6 +4,7 @@
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
 import type { DependentsOutdated } from '../../resources/index.ts';
+import type { ConfigurationChanged } from '../restart-on-change.ts';
 
 const ObservedPod = t.type(
   {
@@ -52,4 +53,4 @@ export type PodsNotCreated = t.TypeOf<typeof PodsNotCreated>;
 
 export const ControllerMessage = t.union([PodsObserved, PodsNotCreated]);
 
-export type ControllerEvent = PodsObserved | PodsNotCreated;
+export type ControllerEvent = PodsObserved | PodsNotCreated | ConfigurationChanged;

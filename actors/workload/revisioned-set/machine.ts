@@ -40,6 +40,7 @@ function setupFor(strategy: ControllerStrategy) {
     types: machineTypes<ControllerContext, ControllerEvent>(),
     actions: {
       ...kernelEffects,
+      restartPods: effect<{ digest: string }>(),
       createPods: effect<{ pods: ControllerContext['podsToCreate'] }>(),
       deletePods: effect<{ pods: ControllerContext['podsToDelete'] }>(),
     },
@@ -73,6 +74,7 @@ export function controllerMachine<C extends ControllerContext>(strategy: Control
           for (const write of added) enqueue(write);
         }),
       },
+      'configuration.changed': { actions: { type: 'restartPods', params: ({ event }) => event } },
       'dependents.outdated': { actions: { type: 'writeObjects', params: ({ event }) => event } },
       'object.deleted': '.gone',
     },

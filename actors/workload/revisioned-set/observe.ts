@@ -7,6 +7,7 @@ import { controllerRevisionKind } from '../../../schemas/workload/controller-rev
 import { type DependentsOutdated, type ObserveScope, type Owns, summarize } from '../../resources/index.ts';
 import type { ViewEntry } from '../../runtime/index.ts';
 import { type Adoptable, Adoption } from '../adoption.ts';
+import { type ConfigurationChanged, observeConfiguration } from '../restart-on-change.ts';
 import type { ObservedPod, PodsObserved } from './events.ts';
 import { hashInLabels } from './hash.ts';
 import { observeHistory } from './history.ts';
@@ -17,7 +18,7 @@ interface OwnedPodSummary extends Adoptable {
   readonly observed: ObservedPod;
 }
 
-export type Observed = PodsObserved | DependentsOutdated | undefined;
+export type Observed = PodsObserved | DependentsOutdated | ConfigurationChanged | undefined;
 
 export const podSummary = summarize(summarizePod);
 export const adoption = new Adoption(podKind, podSummary);
@@ -32,6 +33,8 @@ export function podsAndHistory(
   strategy: ControllerStrategy,
   found: Pick<PodsObserved, 'pods' | 'nodes'>,
 ): Observed {
+  const changed = observeConfiguration(scope);
+  if (changed) return changed;
   const { context, view, nowMs } = scope;
   const { uid = '', generation = 1 } = context.object.metadata;
   const event: PodsObserved = { type: 'pods.seen', uid, generation, revision: view.revision, ...found };

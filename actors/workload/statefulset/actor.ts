@@ -4,6 +4,7 @@ import { statefulSetKind } from '../../../schemas/workload/stateful-set.ts';
 import type { State } from '../../machines/index.ts';
 import { defineKind } from '../../resources/index.ts';
 import { limitReplicas } from '../limits.ts';
+import { configurationWatches, restartOnChange, restartPods } from '../restart-on-change.ts';
 import { ControllerMessage } from '../revisioned-set/events.ts';
 import { controllerMachine } from '../revisioned-set/machine.ts';
 import { adoption, OWNS } from '../revisioned-set/observe.ts';
@@ -17,10 +18,10 @@ export const StatefulSet = defineKind({
   machine: controllerMachine(strategy),
   events: ControllerMessage,
   owns: OWNS,
-  watches: [adoption.orphans],
+  watches: [...configurationWatches, adoption.orphans],
   observe: observePods,
   firstVersion: 3,
-  effects: statefulEffects,
+  effects: { ...statefulEffects, restartPods },
   status: (state: State) => statefulStatus(state),
-  admission: limitReplicas(),
+  admission: [limitReplicas(), restartOnChange],
 });
