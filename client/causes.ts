@@ -1,10 +1,12 @@
 // Diagnoses an object of a live cluster, for `troupe why` and for a wait that has failed. It loads the schemas of the
 // cluster's kinds, so code that `troupe/actors` loads must import it on first use.
+import { stripVTControlCharacters } from 'node:util';
 import type { ClusterObjects } from '../schemas/diagnosis/cause.ts';
-import { type Cause, diagnose, formatCause, withLiveObjects } from '../schemas/diagnosis/diagnose.ts';
+import { type Cause, formatCause, withLiveObjects } from '../schemas/diagnosis/diagnose.ts';
 import { type ContainerExit, exitBehind } from '../schemas/diagnosis/exit.ts';
 import { diagnoseSubject, type SubjectDiagnosis } from '../schemas/diagnosis/subject.ts';
 import { TRAFFIC_KIND, unreadTraffic } from '../schemas/diagnosis/traffic.ts';
+import { verdictOf } from '../schemas/diagnosis/verdict.ts';
 import { hasCode } from '../schemas/errors.ts';
 import { JETSTREAM_GROUP } from '../schemas/jetstream/group.ts';
 import { BUILT_IN, isSharedName } from '../schemas/kind-table.ts';
@@ -30,6 +32,8 @@ export interface Explanation {
   readonly causes: Cause[];
   /** Set if the root cause is a pod with a container that has exited. */
   readonly exit?: LastExit;
+  /** The object is a pod or a Job that has failed, and its owner has recovered since. */
+  readonly isPast?: true;
   /** Set if no cause was found, but the NATS traffic could not be read. */
   readonly unread?: string;
 }
@@ -45,19 +49,25 @@ export async function explain(
 ): Promise<Explanation> {
   const pods = object.kind === 'Pod' && BUILT_IN.of(object) ? [object] : [];
   const rules = (objects: ClusterObjects) => {
-    const causes = diagnose(object, objects);
-    return { causes, unread: causes.length === 0 && BUILT_IN.of(object) && unreadTraffic([object], objects) };
+    const { state, causes } = verdictOf(object, objects);
+    return {
+      state,
+      causes,
+      unread: causes.length === 0 && BUILT_IN.of(object) && unreadTraffic([object], objects),
+    };
   };
-  const { causes, unread } = await withLiveObjects(rules, async (kind, namespace) => {
+  const read = async (kind: string, namespace: string) => {
     const items = await listOf(client, kind, namespace, signal);
     if (kind === 'Pod') for (const pod of items ?? []) pods.push(pod);
     return items;
-  });
+  };
+  const { state, causes, unread } = await withLiveObjects(rules, read, client.clock.now());
   if (unread) return { causes, unread };
   const root = causes.at(-1);
   const pod = root?.kind === 'Pod' && pods.find(({ metadata }) => metadata.name === root.name);
   const found = pod && exitBehind(root, pod as Pod);
-  return found ? { causes, exit: await readExit(client, pod, found) } : { causes };
+  const past = state === 'past' && { isPast: true as const };
+  return { causes, ...(found && { exit: await readExit(client, pod, found) }), ...past };
 }
 
 /** Looks in these namespaces. Errors: `FORBIDDEN` for a user who may not read their pods and metrics. */
@@ -73,6 +83,7 @@ export function explainSubject(
       if (kind === 'Pod') return (await client.list(kind, { namespace })).items;
       return listOf(client, kind, namespace, new AbortController().signal);
     },
+    client.clock.now(),
   );
 }
 
@@ -133,7 +144,7 @@ async function readLastLines(
   };
   await unlessAborted(read(), signal).catch(() => {});
   timer.cancel();
-  const text = tail.toString().trimEnd();
+  const text = stripVTControlCharacters(tail.toString()).trimEnd();
   return text ? text.split(/\r?\n/).slice(-logLinesShown) : [];
 }
 

@@ -3,12 +3,12 @@ import { type ActorId, fromToken, idOfKey, keyOf } from '../messaging/identity.t
 import type { ActorInspection, InspectedWait } from '../messaging/inspection.ts';
 import { humanDuration } from '../schemas/columns/age.ts';
 import { idOf } from '../schemas/custom/actor-name.ts';
-import { EDITED, failureOfDeadLetter, OVERDUE_MS, unservedFailure } from '../schemas/custom/failures.ts';
+import { failureOfDeadLetter } from '../schemas/custom/failures.ts';
 import { stuckConditionOf } from '../schemas/custom/stuck.ts';
-import { inspectedTimerName } from '../schemas/custom/work-names.ts';
 import { type ErrorCode, hasCode } from '../schemas/errors.ts';
 import type { Kind } from '../schemas/kind.ts';
 import type { KubeObject } from '../schemas/object.ts';
+import { type ActorEvidence, type ActorProblem, actorProblems } from './actor-problems.ts';
 import type { Client } from './client.ts';
 import { firstDeadLetter } from './failures.ts';
 
@@ -30,7 +30,6 @@ export interface ActorDiagnosis {
 }
 
 type Source = Pick<Client, 'raw' | 'clock'>;
-type Problem = Pick<ActorFinding, 'reason' | 'message'>;
 
 const MAX_FOLLOWED = 16;
 /** Actors are inspected one after another, so younger calls may never have waited at the same time. */
@@ -49,14 +48,13 @@ export async function diagnoseActor(client: Source, kind: Kind, object: KubeObje
       unless('FORBIDDEN', 'UNSUPPORTED'),
     ),
   ]);
-  const problems = problemsOf(object, inspection, client.clock.now());
-  if (letter) {
-    const { cause, name: type = 'a message', message } = failureOfDeadLetter(letter);
-    problems.push({ reason: 'DeadLetter', message: `${type} was not applied (cause ${cause}): ${message}` });
-  }
-  for (const { name: projection, reason, message } of inspection?.refusedBy ?? [])
-    problems.push({ reason, message: `the projection "${projection}" has refused it: ${message}` });
-  if (inspection?.isUnserved) problems.push(noHost(kind.kind));
+  const evidence = {
+    kind: kind.kind,
+    inspection,
+    ...evidenceIn(object),
+    letter: letter && failureOfDeadLetter(letter),
+  };
+  const problems = actorProblems(evidence, client.clock.now());
   const walk = new Walk(client, keyOf(id));
   await walk.follow(kind.kind, id, inspection, [keyOf(id)]);
   return {
@@ -65,14 +63,9 @@ export async function diagnoseActor(client: Source, kind: Kind, object: KubeObje
   };
 }
 
-export function noHost(kind: string): Problem {
-  const { reason, message } = unservedFailure(kind);
-  return { reason, message };
-}
-
 class Walk {
   readonly waits: ActorFinding[] = [];
-  readonly cycles: Problem[] = [];
+  readonly cycles: ActorProblem[] = [];
   readonly #client: Source;
   readonly #seen: Set<string>;
 
@@ -112,8 +105,10 @@ class Walk {
     ]);
     const object = reply?.value as KubeObject | undefined;
     const kind = object?.kind ?? pluralOf(id);
-    const problems = object ? problemsOf(object, inspection, this.#client.clock.now()) : [];
-    if (inspection?.isUnserved) problems.push(noHost(kind));
+    const problems = actorProblems(
+      { kind, inspection, ...(object && evidenceIn(object)) },
+      this.#client.clock.now(),
+    );
     for (const problem of problems) this.waits.push(findingOf(kind, id, problem));
     await this.follow(kind, id, inspection, callers);
   }
@@ -124,29 +119,13 @@ async function inspect({ raw }: Source, id: ActorId): Promise<ActorInspection | 
   return reply?.value as ActorInspection | undefined;
 }
 
-function problemsOf(object: KubeObject, inspection: ActorInspection | undefined, nowMs: number): Problem[] {
-  const { quarantine, isCancelled, timers = [] } = inspection?.actor ?? {};
-  const stuck = stuckConditionOf(object);
-  if (quarantine) return [{ reason: 'Quarantined', message: `${quarantine.event}: ${quarantine.message}` }];
-  if (stuck) return [{ reason: 'Stuck', message: `${stuck.reason}: ${stuck.message}` }];
-  if (isCancelled) {
-    const message =
-      'an operator has cancelled its work, and it has stopped; "troupe actor edit" continues it';
-    return [{ reason: 'Cancelled', message }];
-  }
+function evidenceIn(object: KubeObject): Pick<ActorEvidence, 'stuck' | 'isPaused'> {
   const { conditions } = object.status ?? {};
   const isPaused = Array.isArray(conditions) && conditions.some((one) => one?.type === 'Paused');
-  const late = isPaused
-    ? undefined
-    : timers.find(({ name, dueMs }) => name !== EDITED && dueMs <= nowMs - OVERDUE_MS);
-  if (!late) return [];
-  // Only the wait has the event of a delayed message.
-  const wait = inspection?.waits?.find(({ reason, dueMs }) => reason === 'Timer' && dueMs === late.dueMs);
-  const timer = wait?.text ?? `the timer "${inspectedTimerName(late.name)}"`;
-  return [{ reason: 'Overdue', message: `${timer} was due ${humanDuration(nowMs - late.dueMs)} ago` }];
+  return { stuck: stuckConditionOf(object), isPaused };
 }
 
-function findingOf(kind: string, { namespace, name }: ActorId, problem: Problem): ActorFinding {
+function findingOf(kind: string, { namespace, name }: ActorId, problem: ActorProblem): ActorFinding {
   return { kind, ...(namespace && { namespace }), name, ...problem };
 }
 

@@ -137,7 +137,7 @@ export interface ActorInspection {
     readonly isCancelled?: true;
     /** An attempt of its running work has failed. */
     readonly isRetrying?: true;
-    /** The oldest cause of the `Stuck` condition. */
+    /** What the `Stuck` condition shows. */
     readonly stuck?: {
       readonly since: string;
       readonly reason: string;

@@ -6,6 +6,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { RESIZE_IN_PROGRESS, RESIZE_PENDING } from '../../schemas/pod/resize.ts';
 import { SUBSCRIBED } from '../../schemas/pod/subscribed-gate.ts';
+import { THROTTLED } from '../../schemas/pod/throttled.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { Condition, ReportedStatus } from './reported-status.ts';
 import { awaitsOtherScheduler } from './scheduling-hold.ts';
@@ -20,6 +21,7 @@ export const NODE_CONDITIONS: readonly string[] = [
   RESIZE_PENDING,
   RESIZE_IN_PROGRESS,
   SUBSCRIBED,
+  THROTTLED,
 ];
 
 const SYSTEM_CONDITIONS: ReadonlySet<string> = new Set([

@@ -1,5 +1,5 @@
 // Finds out whether a user's kind lacks a replica, which no condition shows.
-import { noHost } from '../../client/diagnosis.ts';
+import { noHost } from '../../client/actor-problems.ts';
 import { isUnserved } from '../../client/failures.ts';
 import type { Client } from '../../client/index.ts';
 import type { Problem } from '../../schemas/diagnosis/cause.ts';

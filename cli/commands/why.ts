@@ -74,7 +74,7 @@ export const command: CommandDefinition<WhyOptions> = {
     const { kind, names } = selection;
     const path = kind.namespaced ? `${session.namespace}/${names[0]}` : names[0]!;
     const object = await client.get(qualifiedKindName(kind), path);
-    const { causes, exit, unread } = await explain(client, object);
+    const { causes, exit, isPast, unread } = await explain(client, object);
     const actor = kind.isSelectableByState ? await diagnoseActor(client, kind, object) : undefined;
     const known = causes.map(({ reason }) => reason);
     causes.push(...(actor?.causes.filter(({ reason }) => !known.includes(reason)) ?? []));
@@ -88,7 +88,10 @@ export const command: CommandDefinition<WhyOptions> = {
     if (causes.length === 0) causes.push(...warnings.splice(0, 1));
     const log = exit ? exitLines(exit).map((line) => `${oneLine(line)}\n`) : [];
     const problems =
-      formatCauses(causes) + log.join('') + warnings.map((warning) => formatCauses([warning])).join('');
+      formatCauses(causes) +
+      log.join('') +
+      (isPast ? 'Its owner has recovered since.\n' : '') +
+      warnings.map((warning) => formatCauses([warning])).join('');
     const text = [problems, report && formatPlacementReport(report)].filter(Boolean).join('\n');
     const isHealthy = !text && waits.every(({ reason }) => reason === 'Timer');
     session.io.stdout.write(
@@ -99,6 +102,7 @@ export const command: CommandDefinition<WhyOptions> = {
               ...report,
               causes,
               ...(exit && { exit }),
+              ...(isPast && { isPast }),
               ...(unread && { unread }),
               ...(actor && { waits }),
               ...(moves && { moves }),

@@ -198,12 +198,12 @@ interface SummaryProps {
 
 function ActorSummary({ inspection, letters, hasHandlers }: SummaryProps): VNode | null {
   const page = usePage();
-  const own = healthOf(inspection, letters, page.live.nowMs);
+  const own = healthOf(inspection, letters, page.live.nowMs, partyIn(page, page.route.object!).kind);
   // An actor that works can stand for an object that does not.
   const item = page.items.get(page.route.object!);
-  const isFailing = own.tone === 'good' && item && isUnhealthy(item) && !isUsersActor(page, item.key);
+  const isFailing = own.tone === 'good' && item?.reason !== undefined && isUnhealthy(item);
   const { tone, title, detail } = isFailing
-    ? { tone: item.health, title: item.status, detail: item.cause }
+    ? { tone: item.health, title: item.cause ?? item.status, detail: item.reason }
     : own;
   const { actor, owner } = inspection;
   if (!actor) return null;

@@ -3,13 +3,12 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Failure } from '../../client/failures.ts';
 import { impactText } from '../../schemas/custom/failure-text.ts';
-import type { OperationRow } from '../model/protocol.ts';
+import { operationOutcome } from '../model/operations.ts';
+import type { FailureReport, OperationRow } from '../model/protocol.ts';
 import { apiUrl, type Outcome, outcomeOfError, post } from './api.ts';
 import { Notice } from './notices.tsx';
 import { usePage } from './page.ts';
 import { Dialog } from './repairs.tsx';
-
-const TONES = { Selecting: 'action', Running: 'action', Succeeded: 'good', Failed: 'bad', Cancelled: 'idle' };
 
 const isRunning = ({ phase }: OperationRow): boolean => phase === 'Selecting' || phase === 'Running';
 
@@ -57,19 +56,27 @@ export function RetryCause({ failure, operations, onStarted }: RetryProps): VNod
   );
 }
 
-export function OperationProgress({ operation }: { readonly operation: OperationRow }): VNode {
+export function OperationProgress({
+  operation,
+  report,
+}: {
+  readonly operation: OperationRow;
+  readonly report: FailureReport;
+}): VNode {
   const { session } = usePage();
-  const { name, namespace, kind, verb, cause, phase, actors, done, failed, message } = operation;
+  const { name, namespace, kind, verb, cause, actors, done, failed } = operation;
+  const { tone, title, detail } = operationOutcome(operation, report);
+  const message = operation.message ?? detail;
   const [problem, setProblem] = useState<Outcome>();
   const stop = () =>
     post(apiUrl('stop', { namespace }), { name }).catch((error) => setProblem(outcomeOfError(error)));
   const counts = `${done.toLocaleString('en')} of ${actors.toLocaleString('en')} actors`;
   return (
-    <article class="card operation" aria-label={name} data-health={TONES[phase]}>
+    <article class="card operation" aria-label={name} data-health={tone}>
       <div class="controls">
         <strong>{`${verb} ${kind.split('.')[0]}`}</strong>
         <span class="muted">{cause && `cause ${cause}`}</span>
-        <span class="pill">{phase}</span>
+        <span class="pill">{title}</span>
         <progress max={actors || 1} value={done} />
         <span>{failed > 0 ? `${counts}, ${failed.toLocaleString('en')} failed` : counts}</span>
         {session.allowsRepair && isRunning(operation) && (

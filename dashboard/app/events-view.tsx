@@ -2,6 +2,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { EventList } from '../model/protocol.ts';
+import { hasWords } from '../model/search.ts';
 import { apiUrl } from './api.ts';
 import { Empty, Loaded } from './notices.tsx';
 import { timeText, usePage } from './page.ts';
@@ -36,11 +37,7 @@ export function EventsView(): VNode {
 function EventTable({ list: { rows, examined, isComplete } }: { readonly list: EventList }): VNode {
   const page = usePage();
   if (examined === 0 && isComplete) return <Empty title="No Events">Events expire after one hour.</Empty>;
-  const words = (page.route.search ?? '').toLowerCase().split(/\s+/);
-  const shown = rows.filter((row) => {
-    const text = [row.reason, row.object, row.message].join(' ').toLowerCase();
-    return words.every((word) => text.includes(word));
-  });
+  const shown = rows.filter((row) => hasWords(page.route.search, [row.reason, row.object, row.message]));
   return (
     <>
       <p class="muted">

@@ -9,6 +9,7 @@ import { escapeId } from '../../schemas/custom/actor-name.ts';
 import { callText, counted, failureHeading, impactText } from '../../schemas/custom/failure-text.ts';
 import { readableError } from '../../schemas/custom/work-names.ts';
 import type { ActorKind, FailureReport, OperationRow } from '../model/protocol.ts';
+import { hasWords } from '../model/search.ts';
 import { Stack } from './actor-parts.tsx';
 import { apiUrl } from './api.ts';
 import { OperationProgress, RetryCause } from './bulk-retry.tsx';
@@ -40,8 +41,18 @@ export function FailuresView(): VNode {
   );
 }
 
-function Causes({ report: { failures, hidden } }: { readonly report: FailureReport }): VNode {
-  const { namespace, session } = usePage();
+function Causes({ report }: { readonly report: FailureReport }): VNode {
+  const { namespace, session, route } = usePage();
+  const { hidden } = report;
+  const failures = report.failures.filter((one) =>
+    hasWords(route.search, [
+      one.kind,
+      failureHeading(one),
+      one.cause,
+      readableError(one.message),
+      ...one.samples.map(({ namespace, id }) => `${namespace}/${id}`),
+    ]),
+  );
   const [limit, setLimit] = useState(CAUSES_PER_PAGE);
   const [started, setStarted] = useState(0);
   const options = { pollIntervalMs: POLL_MS / 2, reloadKey: started };
@@ -54,14 +65,15 @@ function Causes({ report: { failures, hidden } }: { readonly report: FailureRepo
         Failures <span>{counted(failures.length, 'cause')}</span>
       </h2>
       {operations.map((operation) => (
-        <OperationProgress key={operation.name} operation={operation} />
+        <OperationProgress key={operation.name} operation={operation} report={report} />
       ))}
       {hidden.map((message) => (
         <Notice key={message} tone="warn" title="Hidden by your roles:">
           {message}
         </Notice>
       ))}
-      {failures.length === 0 && (
+      {failures.length === 0 && report.failures.length > 0 && <Empty title="No failures match the search" />}
+      {report.failures.length === 0 && (
         <div class="card">
           <Empty title={hidden.length > 0 ? 'No failures that you may see' : 'No failures'}>
             Stopped machines, failing work, stuck steps, dead letters and overdue timers appear here.
@@ -161,6 +173,7 @@ function States({ kind }: { readonly kind: ActorKind }): VNode {
   const { states, isCounting } = stateCounts(kind, live.items.values());
   const largestFirst = states.toSorted((left, right) => right.count - left.count);
   const problem = live.unreadable[kind.kind];
+  const [limit, setLimit] = useState(MAX_STATES);
   return (
     <article class="card" aria-label={kind.kind}>
       <h3>
@@ -170,7 +183,7 @@ function States({ kind }: { readonly kind: ActorKind }): VNode {
         <span class="muted">{problem || !live.isLoaded ? '' : totalText(states, isCounting)}</span>
       </h3>
       {problem && <p class="muted">{problem.message}</p>}
-      {largestFirst.slice(0, MAX_STATES).map(({ status, health, count }) => (
+      {largestFirst.slice(0, limit).map(({ status, health, count }) => (
         <a
           key={status}
           class="bar"
@@ -182,7 +195,11 @@ function States({ kind }: { readonly kind: ActorKind }): VNode {
           <b>{count.toLocaleString('en')}</b>
         </a>
       ))}
-      {states.length > MAX_STATES && <p class="muted">{counted(states.length - MAX_STATES, 'more state')}</p>}
+      {states.length > limit && (
+        <button type="button" class="more" onClick={() => setLimit(states.length)}>
+          {counted(states.length - limit, 'more state')}
+        </button>
+      )}
       <OpenById kind={kind} />
     </article>
   );

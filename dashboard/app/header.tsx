@@ -64,13 +64,12 @@ export function Header(): VNode {
 
 function Filters(): VNode {
   const { route, update: change, namespace, live } = usePage();
-  // Filters apply to the map, which the timeline contains. The namespace also applies to the failures,
-  // and with the labels to the table of a kind. The namespace and the search apply to the Events.
+  // Filters apply to the map, which the timeline contains. The namespace and the labels also apply to the table
+  // of a kind, and the namespace and the search to the failures and the Events.
   const update = (filter: Partial<Route>): void => {
     const stays =
       route.view === 'timeline' ||
-      (route.view === 'failures' && 'namespace' in filter) ||
-      (route.view === 'events' && !('selector' in filter)) ||
+      (['failures', 'events'].includes(route.view) && !('selector' in filter)) ||
       (route.view === 'kinds' && !('search' in filter));
     change({ ...filter, view: stays ? route.view : 'map' });
   };

@@ -27,7 +27,7 @@ function linkTo(item: Item, { href, route, items }: Page) {
   const isOn = (pod?: Item, node?: Item): boolean => node?.kind === 'Node' && pod?.node === node.name;
   return {
     href: href({ object: item.key }),
-    title: [`${item.kind} ${item.name}`, item.status, item.node && `on ${item.node}`]
+    title: [`${item.kind} ${item.name}`, item.status, item.cause, item.node && `on ${item.node}`]
       .filter(Boolean)
       .join(' · '),
     'data-health': item.health,
@@ -60,30 +60,43 @@ export function MapRow({ row: { namespace, entries, tree, volumes } }: { readonl
     <article class="row">
       {!usePage().namespace && <span class="namespace">{namespace}</span>}
       <div class="entries">
-        {entries.slice(0, MAX_ATTACHED).map((item) => (
-          <ObjectCard key={item.key} item={item} />
-        ))}
-        <Rest count={entries.length - MAX_ATTACHED} />
+        <Some all={entries} first={MAX_ATTACHED} draw={(item) => <ObjectCard key={item.key} item={item} />} />
       </div>
       <Tree branch={tree} />
       {volumes.length > 0 && (
         <div class="volumes">
-          {volumes.slice(0, MAX_ATTACHED).map((chain) => (
-            <div key={chain[0]!.key}>
-              {chain.map((item) => (
-                <ObjectCard key={item.key} item={item} />
-              ))}
-            </div>
-          ))}
-          <Rest count={volumes.length - MAX_ATTACHED} />
+          <Some
+            all={volumes}
+            first={MAX_ATTACHED}
+            draw={(chain) => (
+              <div key={chain[0]!.key}>
+                {chain.map((item) => (
+                  <ObjectCard key={item.key} item={item} />
+                ))}
+              </div>
+            )}
+          />
         </div>
       )}
     </article>
   );
 }
 
-function Rest({ count }: { readonly count: number }): VNode | null {
-  return count > 0 ? <small class="muted">and {count} more</small> : null;
+/** The first few of a list, and a button that shows more. */
+function Some<T>({ all, first, draw }: { all: readonly T[]; first: number; draw: (one: T) => VNode }): VNode {
+  const [limit, setLimit] = useState(first);
+  return (
+    <>
+      {all.slice(0, limit).map(draw)}
+      {all.length > limit && (
+        <div>
+          <button type="button" class="more" onClick={() => setLimit(8 * limit)}>
+            and {(all.length - limit).toLocaleString('en')} more
+          </button>
+        </div>
+      )}
+    </>
+  );
 }
 
 function Tree({ branch: { item, branches, leaves } }: { readonly branch: Branch }): VNode {
@@ -92,10 +105,11 @@ function Tree({ branch: { item, branches, leaves } }: { readonly branch: Branch 
       {item && <ObjectCard item={item} />}
       {branches.length + leaves.length > 0 && (
         <div class={item ? 'children' : 'loose'}>
-          {branches.slice(0, MAX_BRANCHES).map((child) => (
-            <Tree key={child.item!.key} branch={child} />
-          ))}
-          <Rest count={branches.length - MAX_BRANCHES} />
+          <Some
+            all={branches}
+            first={MAX_BRANCHES}
+            draw={(child) => <Tree key={child.item!.key} branch={child} />}
+          />
           {leaves.length > 0 && <Leaves leaves={leaves} isOwnerless={!item} />}
         </div>
       )}
@@ -121,7 +135,9 @@ export function Leaves({
     (leaves[0]!.kind === 'NatsConsumer' && index < MAX_BARE_CHIPS);
   const chips = leaves.filter(isNamed);
   const cells = leaves.slice(chips.length, limit);
-  const cellsKey = cells.map(({ key, revision }) => key + revision).join();
+  const cellsKey = cells
+    .map(({ key, health, status, cause, node }) => [key, health, status, cause, node])
+    .join();
   // Preact skips elements that are the same objects as in the last render.
   const drawn = useMemo(
     () =>
@@ -141,7 +157,7 @@ export function Leaves({
           <strong>
             <bdi>{shownName(page, item.key, item.name)}</bdi>
           </strong>
-          <span class="status">{isBare || item.status === 'Running' ? '' : item.status}</span>
+          <span class="status">{isBare ? '' : item.status === 'Running' ? item.cause : item.status}</span>
           <span class="muted">
             {isBare && !page.namespace && item.namespace !== 'default' ? item.namespace : item.node}
           </span>

@@ -78,8 +78,11 @@ function Problems({ problems }: { readonly problems: readonly Item[] }): VNode {
   const [limit, setLimit] = useState(PROBLEMS_PER_PAGE);
   const groups = groupProblems(problems, page.items)
     .slice(0, limit)
-    .map((group) => ({ ...group, lines: group.lines.slice(0, limit).map((line) => line.slice(0, limit)) }));
-  const shown = groups.flatMap(({ lines }) => lines.flat()).length;
+    .map((group) => ({
+      ...group,
+      lines: group.lines.slice(0, limit).map((line) => ({ ...line, items: line.items.slice(0, limit) })),
+    }));
+  const shown = groups.flatMap(({ lines }) => lines.flatMap(({ items }) => items)).length;
   return (
     <section aria-label="Problems">
       <h2>
@@ -94,8 +97,8 @@ function Problems({ problems }: { readonly problems: readonly Item[] }): VNode {
             </h3>
             <div>
               {lines.map((line) => (
-                <div key={line[0]!.key} class="line">
-                  {line.map(({ key, kind, namespace, name, status, reason }) => (
+                <div key={line.reason} class="line">
+                  {line.items.map(({ key, kind, namespace, name, status, reason }) => (
                     <a key={key} href={page.href({ object: key })} title={reason}>
                       <span class="muted">
                         {kind}{' '}
@@ -104,7 +107,7 @@ function Problems({ problems }: { readonly problems: readonly Item[] }): VNode {
                       <strong>{shownName(page, key, name)}</strong> <span class="status">{status}</span>
                     </a>
                   ))}
-                  <span class="muted reason">{line.at(-1)!.reason}</span>
+                  <span class="muted reason">{line.reason}</span>
                 </div>
               ))}
             </div>

@@ -1,5 +1,6 @@
 // The selected actor beside the map: its statechart or its state, and its latest messages.
 import type { VNode } from 'preact';
+import { useEffect } from 'preact/hooks';
 import { isRoutine } from '../model/conversation.ts';
 import { isUnhealthy } from '../model/states.ts';
 import { useActor } from './actor.ts';
@@ -20,6 +21,11 @@ export function SidePanel({ object }: { readonly object: string }): VNode {
   // The actor of a pod is `running` also while its containers fail.
   const showsPod = object.startsWith('pods.') && (route.view === 'map' || (!!item && isUnhealthy(item)));
   const hasLog = route.at === undefined && !page.session.run && !!item?.node;
+  // In a narrow window, the panel takes the lower part of the map.
+  useEffect(() => {
+    const { activeElement } = document;
+    if (activeElement?.closest('.map')) activeElement.scrollIntoView({ block: 'nearest' });
+  }, []);
   return (
     <aside class="card panel" aria-label="Selected actor">
       <ActorTitle actor={actor}>

@@ -1,7 +1,8 @@
-// Sums up whether an actor has failed work, from its inspection and its dead letters.
+// Sums up an actor's health: the first cause that `troupe why` names, or else what it waits for.
+import { actorProblems } from '../../client/actor-problems.ts';
 import type { ActorInspection } from '../../messaging/inspection.ts';
-import { EDITED, type FailureCause, OVERDUE_MS } from '../../schemas/custom/failures.ts';
-import { readableError, workName } from '../../schemas/custom/work-names.ts';
+import type { FailureCause } from '../../schemas/custom/failures.ts';
+import { readableError } from '../../schemas/custom/work-names.ts';
 import type { Health } from './protocol.ts';
 
 export interface ActorHealth {
@@ -10,33 +11,34 @@ export interface ActorHealth {
   readonly detail?: string;
 }
 
+/** By reason. Every other one is failed work. */
+const HEADINGS: Readonly<Record<string, ActorHealth>> = {
+  Quarantined: { tone: 'bad', title: 'Quarantined' },
+  Stuck: { tone: 'bad', title: 'Stuck' },
+  NoHost: { tone: 'bad', title: 'Not served' },
+  Cancelled: { tone: 'warn', title: 'Cancelled' },
+  Overdue: { tone: 'warn', title: 'Overdue' },
+};
+const FAILED_WORK: ActorHealth = { tone: 'bad', title: 'Failed work' };
+
 /** `letters` is undefined while the dead letters are unknown, as for a user who may not list them. */
 export function healthOf(
-  { actor, owner, waits = [], refusedBy = [], isUnserved }: ActorInspection,
+  inspection: ActorInspection,
   letters: { readonly cause?: FailureCause } | undefined,
   nowMs: number,
+  kind = 'its kind',
 ): ActorHealth {
-  const { quarantine, stuck, isCancelled, timers = [] } = actor ?? {};
-  const bad = (title: string, detail: string): ActorHealth => ({ tone: 'bad', title, detail });
+  const { actor, owner, waits = [] } = inspection;
+  const isPaused = waits.some(({ reason }) => reason === 'Paused');
+  const problems = actorProblems({ kind, inspection, isPaused, letter: letters?.cause }, nowMs).map(
+    ({ reason, message }) => ({ ...(HEADINGS[reason] ?? FAILED_WORK), detail: readableError(message) }),
+  );
+  if (problems[0]) return problems.find(({ tone }) => tone === 'bad') ?? problems[0];
   const warn = (title: string, detail?: string): ActorHealth => ({ tone: 'warn', title, detail });
-  if (quarantine)
-    return bad(
-      'Quarantined',
-      `Since ${quarantine.since}, on ${workName(quarantine.event)}: ${quarantine.message}`,
-    );
-  if (stuck) return bad('Stuck', `Since ${stuck.since}, ${stuck.reason}: ${readableError(stuck.message)}`);
-  if (letters?.cause) return bad('Failed work', 'It is kept as dead letters');
-  if (refusedBy[0])
-    return bad('Failed work', `The projection ${refusedBy[0].name} has refused it: ${refusedBy[0].message}`);
-  if (isUnserved) return bad('Not served', 'Its kind has no running replica');
-  if (isCancelled) return warn('Cancelled', 'An operator has given up its failed work');
-  if (waits.some(({ reason }) => reason === 'Paused'))
-    return warn('Paused', 'Its work waits until it is resumed');
+  if (isPaused) return warn('Paused', 'Its work waits until it is resumed');
   if (actor?.isRetrying || waits.some(({ reason }) => reason === 'RetryDelay'))
     return warn('Retrying', 'An attempt has failed');
   if (owner?.activation?.failures) return warn('Retrying');
-  if (timers.some(({ name, dueMs }) => name !== EDITED && dueMs <= nowMs - OVERDUE_MS))
-    return warn('Overdue', 'A timer has not fired');
   if (!letters) return { tone: 'idle', title: 'Unknown', detail: 'Its dead letters have not been read' };
   return { tone: 'good', title: 'Healthy' };
 }

@@ -1,8 +1,10 @@
 // Builds the map from items: one row for each ownership tree, with the Services that select its pods and the volumes
 // that they use. Unhealthy rows, pods and nodes come first.
+import { idOf } from '../../schemas/custom/actor-name.ts';
 import { groupBy, groupByEach } from '../../schemas/group-by.ts';
 import { matches, type Selector } from '../../schemas/selector.ts';
 import type { Health, Item } from './protocol.ts';
+import { hasWords } from './search.ts';
 
 export interface Branch {
   /** Absent for a row of objects that have no owner. */
@@ -117,7 +119,7 @@ export function buildClusterMap(given: Iterable<Item>, filter: Filter = {}): Clu
     nodes: nodes.sort(problemsFirst).map((item) => ({ item, pods: podsOn.get(item.name) ?? [] })),
     items: [...shown],
     pods,
-    problems: [...shown].filter(({ health }) => health === 'bad'),
+    problems: [...shown].filter(({ health, cause }) => health === 'bad' && cause !== undefined),
   };
 }
 
@@ -153,14 +155,16 @@ function membersOf({ item, branches, leaves }: Branch): Item[] {
 
 /** Places each consumer below the stream that it reads, if that is in its namespace. */
 function withStreams(all: readonly Item[]): Item[] {
-  const idOf = ({ namespace, stream }: Item): string => `${namespace} ${stream}`;
-  const streams = new Map(all.filter(hasKeyPrefix('natsstreams.')).map((item) => [idOf(item), item.key]));
+  const streamOf = ({ namespace, stream }: Item): string => `${namespace} ${stream}`;
+  const streams = new Map(all.filter(hasKeyPrefix('natsstreams.')).map((item) => [streamOf(item), item.key]));
   return all.map((item) =>
-    item.key.startsWith('natsconsumers.') ? { ...item, owner: streams.get(idOf(item)) ?? item.owner } : item,
+    item.key.startsWith('natsconsumers.')
+      ? { ...item, owner: streams.get(streamOf(item)) ?? item.owner }
+      : item,
   );
 }
 
-/** Finds the Services of each pod, and gives each Service the health of its pods. */
+/** Finds the Services of each pod, and counts the endpoints of each Service. */
 function withServices(all: readonly Item[]): { items: Item[]; servicesOf: Map<string, Item[]> } {
   const terms = (namespace: string, labels: Item['labels'] = {}): string[] =>
     Object.entries(labels).map(([name, value]) => `${namespace} ${name}=${value}`);
@@ -176,12 +180,11 @@ function withServices(all: readonly Item[]): { items: Item[]; servicesOf: Map<st
     const matching = fewest!.filter(({ labels }) =>
       wanted.every(([name, value]) => labels?.[name] === value),
     );
-    const ready = matching.filter(({ health, status }) => health === 'good' || status === 'Restarted').length;
+    const ready = matching.filter(({ isServing }) => isServing).length;
     const status = ready > 0 ? `${ready} endpoint${ready === 1 ? '' : 's'}` : 'No endpoints';
-    const service: Item =
-      item.health === 'bad'
-        ? { ...item, status: item.status === 'Quarantined' ? item.status : ready > 0 ? 'Failing' : status }
-        : { ...item, health: ready > 0 ? 'good' : 'warn', status };
+    const isFailing = item.health === 'bad' && ready > 0;
+    const service =
+      item.status === 'Quarantined' ? item : { ...item, status: isFailing ? 'Failing' : status };
     selected.set(service, matching);
     return service;
   });
@@ -195,15 +198,16 @@ function applyFilter(
   byKey: ReadonlyMap<string, Item>,
   servicesOf: ReadonlyMap<string, readonly Item[]>,
 ): Item[] {
-  const words = search.toLowerCase().split(/\s+/).filter(Boolean);
-  if (!selector && words.length === 0) return [...items];
+  if (!selector && !search.trim()) return [...items];
   const ownerChain = (item: Item | undefined): Item[] =>
     item ? [item, ...ownerChain(ownerOf(item, byKey))] : [];
-  const hasWords = (item: Item): boolean => {
-    const related = [...ownerChain(item), ...(servicesOf.get(item.key) ?? [])].map(({ name }) => name);
-    const text = [item.kind, item.status, item.node, ...related].join(' ').toLowerCase();
-    return words.every((word) => text.includes(word));
+  const isFound = (item: Item): boolean => {
+    const related = [...ownerChain(item), ...(servicesOf.get(item.key) ?? [])].map(
+      ({ namespace, name }) => `${namespace}/${name}`,
+    );
+    const id = idOf({ metadata: { name: item.name } });
+    return hasWords(search, [item.kind, item.status, item.node, item.cause, item.reason, id, ...related]);
   };
-  const found = items.filter((item) => (!selector || matches(selector, item.labels)) && hasWords(item));
+  const found = items.filter((item) => (!selector || matches(selector, item.labels)) && isFound(item));
   return [...new Set(found.flatMap(ownerChain))];
 }

@@ -6,7 +6,7 @@ export interface ProblemGroup {
   readonly cause: string;
   readonly count: number;
   /** Each line has the objects that share an explanation. A workload is followed by its pods. */
-  readonly lines: readonly (readonly Item[])[];
+  readonly lines: readonly { readonly reason: string; readonly items: readonly Item[] }[];
 }
 
 /** The largest group comes first. Every problem is in exactly one line. */
@@ -18,9 +18,13 @@ export function groupProblems(problems: readonly Item[], items: ReadonlyMap<stri
   const ownersFirst = problems.toSorted((left, right) => Number(!!left.owner) - Number(!!right.owner));
   return [...groupBy(ownersFirst, ({ cause, status }) => cause ?? status)]
     .map(([cause, members]) => {
-      const families = [...groupBy(members, (item) => topOf(item).key).values()];
-      const lines = [...groupBy(families, (family) => family.at(-1)!.reason ?? '').values()];
-      return { cause, count: members.length, lines: lines.map((line) => line.flat()) };
+      const lines = [...groupBy(members, (item) => item.rootReason ?? item.reason ?? '')].map(
+        ([reason, line]) => ({
+          reason,
+          items: [...groupBy(line, (item) => topOf(item).key).values()].flat(),
+        }),
+      );
+      return { cause, count: members.length, lines };
     })
     .sort((left, right) => right.count - left.count || left.cause.localeCompare(right.cause));
 }

@@ -25,8 +25,12 @@ export interface Item {
   readonly status: string;
   /** Why it is not healthy. */
   readonly reason?: string;
-  /** The reason of its root cause, such as `OOMKilled`. */
+  /** The reason of its root cause, such as `OOMKilled`, if that is a failure. */
   readonly cause?: string;
+  /** The `reason` of the object that has the root cause, if that is another. */
+  readonly rootReason?: string;
+  /** A pod that is an endpoint of its Services. */
+  readonly isServing?: true;
   /** The name of a stream in JetStream, which a consumer also has. */
   readonly stream?: string;
   readonly owner?: string;
@@ -107,6 +111,8 @@ export interface TablePage {
 }
 
 export interface FailureReport {
+  /** When the search began. */
+  readonly atMs: number;
   readonly failures: readonly Failure[];
   /** The error for each kind that the user may not list. */
   readonly hidden: readonly string[];
@@ -118,6 +124,8 @@ export interface OperationRow extends Pick<BulkProgress, 'name' | 'phase' | 'act
   readonly kind: string;
   readonly verb: string;
   readonly cause?: string;
+  readonly startMs: number;
+  readonly endMs?: number;
   /** The number of actors whose turn is over. */
   readonly done: number;
   /** Why it waits, or its first failure. */

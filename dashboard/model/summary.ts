@@ -1,10 +1,8 @@
-// Reduces an object to its health and its relations.
+// Reduces an object to its status and its relations. Its health is the one that it has if its diagnosis finds nothing.
 
 import { keyOf } from '../../messaging/identity.ts';
 import { summarisePod } from '../../schemas/columns/pod-status.ts';
-import { readableError } from '../../schemas/custom/work-names.ts';
 import { conditionOf } from '../../schemas/diagnosis/cause.ts';
-import { NOT_WORKING } from '../../schemas/jetstream/conditions.ts';
 import { groupOf, type Kind } from '../../schemas/kind.ts';
 import type { Kinds } from '../../schemas/kind-types.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
@@ -16,13 +14,12 @@ import type { Job } from '../../schemas/workload/job.ts';
 import type { Item } from './protocol.ts';
 import { stateLabel, toneOfState } from './states.ts';
 
-type Verdict = Pick<Item, 'health' | 'status' | 'reason'>;
+type Summary = Pick<Item, 'health' | 'status'>;
 
 /** A function for each of some built-in kinds, by plural name. */
 type ByKind<Result> = { readonly [Plural in keyof Kinds]?: (object: Kinds[Plural]) => Result };
 
 const MAX_STATUS = 60;
-export const MAX_REASON = 300;
 
 /** The built-in kinds on the map. Every custom kind is on it too. */
 const MAPPED = new Set(
@@ -66,7 +63,7 @@ function keyFor(kind: Kind | undefined, namespace: string, name: unknown): strin
 export function mapItemOf(object: KubeObject, kind: Kind, kinds: KindTable): Item {
   const { name, namespace = '', labels, ownerReferences = [], resourceVersion } = object.metadata;
   const owner = ownerReferences.find(({ controller }) => controller) ?? ownerReferences[0];
-  const { health, status, reason } = verdictOf(object, kind);
+  const { health, status } = summaryOf(object, kind);
   const uses = (callForKind(USES, kind, object) ?? []).flatMap(([plural, used]) =>
     keyFor(kinds.find(plural), namespace, used),
   );
@@ -79,9 +76,14 @@ export function mapItemOf(object: KubeObject, kind: Kind, kinds: KindTable): Ite
     labels,
     health,
     status: status.slice(0, MAX_STATUS),
-    reason: typeof reason === 'string' ? reason.slice(0, MAX_REASON) : undefined,
     owner: owner && keyFor(kinds.of(owner), namespace, owner.name)[0],
     node: kind.plural === 'pods' ? (object as Pod).spec?.nodeName : undefined,
+    isServing:
+      (kind.plural === 'pods' &&
+        !object.metadata.deletionTimestamp &&
+        conditionOf(object, 'Ready') &&
+        true) ||
+      undefined,
     selector: kind.plural === 'services' ? (object as Service).spec?.selector : undefined,
     stream: streamOf(object, kind),
     uses: uses.length > 0 ? [...new Set(uses)] : undefined,
@@ -127,121 +129,99 @@ const USES: ByKind<[plural: string, name: unknown][]> = {
     ),
 };
 
-function verdictOf(object: KubeObject, kind: Kind): Verdict {
-  const quarantine = conditionOf(object, 'Quarantined');
-  if (quarantine) return { health: 'bad', status: 'Quarantined', reason: quarantine.message };
-  const stuck = conditionOf(object, 'Stuck');
-  if (stuck) return { health: 'bad', status: 'Stuck', reason: readableError(String(stuck.message ?? '')) };
+function summaryOf(object: KubeObject, kind: Kind): Summary {
+  const mark = ['Quarantined', 'Stuck'].find((type) => conditionOf(object, type));
+  if (mark) return { health: 'idle', status: mark };
   if (object.metadata.deletionTimestamp) return { health: 'idle', status: 'Terminating' };
-  return callForKind(VERDICTS, kind, object) ?? generic(object);
+  return callForKind(SUMMARIES, kind, object) ?? generic(object);
 }
 
-function pod(object: Pod): Verdict {
+function pod(object: Pod): Summary {
   const { status } = summarisePod(object, 0);
-  const { phase, message, containerStatuses = [], initContainerStatuses = [] } = object.status ?? {};
-  const unscheduled = conditionOf(object, 'PodScheduled', 'False');
-  if (unscheduled?.reason === 'Unschedulable') return { health: 'bad', status, reason: unscheduled.message };
-  if (phase === 'Succeeded') return { health: 'idle', status };
-  if (phase === 'Failed' || /BackOff|Err|OOM|Invalid|Unknown|ExitCode|Signal/.test(status)) {
-    const waiting = [...initContainerStatuses, ...containerStatuses].find(
-      ({ state }) => state?.waiting?.message,
-    );
-    return { health: 'bad', status, reason: waiting?.state?.waiting?.message ?? message };
-  }
-  if (status !== 'Running') return { health: 'warn', status };
-  return conditionOf(object, 'Ready') ? { health: 'good', status } : { health: 'warn', status: 'NotReady' };
+  if (object.status?.phase === 'Succeeded') return { health: 'idle', status };
+  return {
+    health: 'good',
+    status: status === 'Running' && !conditionOf(object, 'Ready') ? 'NotReady' : status,
+  };
 }
 
-function node(object: Node): Verdict {
-  if (!conditionOf(object, 'Ready')) {
-    const { message } =
-      conditionOf(object, 'Ready', 'False') ?? conditionOf(object, 'Ready', 'Unknown') ?? {};
-    return { health: 'bad', status: 'NotReady', reason: message };
-  }
+function node(object: Node): Summary {
+  if (!conditionOf(object, 'Ready')) return { health: 'idle', status: 'NotReady' };
   const pressure = ['MemoryPressure', 'DiskPressure', 'PIDPressure'].find((type) =>
     conditionOf(object, type),
   );
   const limited = pressure ?? (object.spec?.unschedulable && 'SchedulingDisabled');
-  return limited ? { health: 'warn', status: limited } : { health: 'good', status: 'Ready' };
+  return limited ? { health: 'idle', status: limited } : { health: 'good', status: 'Ready' };
 }
 
 function replicas(
   object: Kinds['deployments' | 'replicasets' | 'replicationcontrollers' | 'statefulsets'],
-): Verdict {
-  return workload(object, object.status?.readyReplicas, object.spec?.replicas);
+): Summary {
+  return workload(object.status?.readyReplicas, object.spec?.replicas);
 }
 
 /** Old pods can be ready while a rollout is stuck. */
-function deployment(object: Kinds['deployments']): Verdict {
+function deployment(object: Kinds['deployments']): Summary {
   const { replicas: total = 0, updatedReplicas: updated = 0 } = object.status ?? {};
-  const verdict = replicas(object);
-  if (verdict.health !== 'good' || object.spec?.paused || updated >= total) return verdict;
-  return { health: 'warn', status: `${verdict.status}, ${updated} updated` };
+  const { health, status } = replicas(object);
+  return {
+    health,
+    status: object.spec?.paused || updated >= total ? status : `${status}, ${updated} updated`,
+  };
 }
 
-function workload(object: KubeObject, ready = 0, desired = 0): Verdict {
-  const status = `${ready}/${desired} ready`;
-  const failure = conditionOf(object, 'ReplicaFailure') ?? conditionOf(object, 'Progressing', 'False');
-  if (failure) return { health: 'bad', status, reason: failure.message };
-  return { health: desired === 0 ? 'idle' : ready < desired ? 'warn' : 'good', status };
+function workload(ready = 0, desired = 0): Summary {
+  return { health: desired === 0 ? 'idle' : 'good', status: `${ready}/${desired} ready` };
 }
 
-function job(object: Job): Verdict {
-  const failure = conditionOf(object, 'Failed');
-  if (failure) return { health: 'bad', status: 'Failed', reason: failure.message };
-  if (conditionOf(object, 'Complete')) return { health: 'idle', status: 'Complete' };
-  if (object.spec?.suspend) return { health: 'idle', status: 'Suspended' };
+function job(object: Job): Summary {
+  const end = ['Failed', 'Complete'].find((type) => conditionOf(object, type));
+  if (end || object.spec?.suspend) return { health: 'idle', status: end ?? 'Suspended' };
   return { health: 'good', status: `${object.status?.succeeded ?? 0}/${object.spec?.completions ?? 1} done` };
 }
 
-function generic(object: KubeObject): Verdict {
+function generic(object: KubeObject): Summary {
   // The phase of an actor is a state value, which is an object for nested and parallel states.
   const phase = stateLabel(object.status?.phase) || undefined;
-  const notReady = conditionOf(object, 'Ready', 'False');
-  if (notReady) return { health: 'warn', status: phase ?? 'NotReady', reason: notReady.message };
-  if (conditionOf(object, 'Ready')) return { health: 'good', status: phase ?? 'Ready' };
-  return stateVerdict(phase);
+  if (conditionOf(object, 'Ready', 'False')) return { health: 'idle', status: phase ?? 'NotReady' };
+  return conditionOf(object, 'Ready') ? { health: 'good', status: phase ?? 'Ready' } : stateSummary(phase);
 }
 
-export function stateVerdict(state: unknown): Verdict {
+/** A state has the colour that its name suggests, which makes no problem of it. */
+export function stateSummary(state: unknown): Summary {
   const status = stateLabel(state).slice(0, MAX_STATUS);
   const tone = toneOfState(status.toLowerCase());
   return { health: tone === 'action' ? 'idle' : tone, status };
 }
 
-function autoscaler(object: Kinds['horizontalpodautoscalers']): Verdict {
-  const { spec, status } = object;
-  const range = `${status?.currentReplicas ?? 0} of ${spec?.minReplicas ?? 1}–${spec?.maxReplicas}`;
-  const failure =
-    conditionOf(object, 'AbleToScale', 'False') ?? conditionOf(object, 'ScalingActive', 'False');
-  if (failure?.reason === 'ScalingDisabled') return { health: 'idle', status: range };
-  return { health: failure ? 'warn' : 'good', status: range, reason: failure?.message };
+function autoscaler({ spec, status }: Kinds['horizontalpodautoscalers']): Summary {
+  return {
+    health: 'good',
+    status: `${status?.currentReplicas ?? 0} of ${spec?.minReplicas ?? 1}–${spec?.maxReplicas}`,
+  };
 }
 
-function jetStreamVerdict(object: KubeObject, status: string): Verdict {
-  const problem = NOT_WORKING.map((type) => conditionOf(object, type)).find(Boolean);
-  if (conditionOf(object, 'Ready'))
-    return problem ? { health: 'warn', status, reason: problem.message } : { health: 'good', status };
-  const { reason = 'Pending', message } = conditionOf(object, 'Ready', 'False') ?? {};
-  return { health: 'warn', status: reason, reason: message };
+function jetStream(object: KubeObject, status: string): Summary {
+  if (conditionOf(object, 'Ready')) return { health: 'good', status };
+  return { health: 'idle', status: conditionOf(object, 'Ready', 'False')?.reason ?? 'Pending' };
 }
 
-const VERDICTS: ByKind<Verdict> = {
+const SUMMARIES: ByKind<Summary> = {
   pods: pod,
   nodes: node,
   deployments: deployment,
   replicasets: replicas,
   replicationcontrollers: replicas,
   statefulsets: replicas,
-  daemonsets: (set) => workload(set, set.status?.numberReady, set.status?.desiredNumberScheduled),
+  daemonsets: (set) => workload(set.status?.numberReady, set.status?.desiredNumberScheduled),
   jobs: job,
   horizontalpodautoscalers: autoscaler,
-  natsstreams: (stream) => jetStreamVerdict(stream, `${stream.status?.messages ?? 0} stored`),
-  natsconsumers: (consumer) => jetStreamVerdict(consumer, `backlog ${consumer.status?.lag ?? 0}`),
+  natsstreams: (stream) => jetStream(stream, `${stream.status?.messages ?? 0} stored`),
+  natsconsumers: (consumer) => jetStream(consumer, `backlog ${consumer.status?.lag ?? 0}`),
   cronjobs: ({ spec }) =>
     spec?.suspend
       ? { health: 'idle', status: 'Suspended' }
       : { health: 'good', status: spec?.schedule ?? '' },
-  services: ({ spec }) => ({ health: 'idle', status: spec?.type ?? 'ClusterIP' }),
+  services: ({ spec }) => ({ health: spec?.selector ? 'good' : 'idle', status: spec?.type ?? 'ClusterIP' }),
   ingresses: ({ spec }) => ({ health: 'idle', status: spec?.rules?.[0]?.host ?? '' }),
 };

@@ -4,7 +4,7 @@ import type { Client } from '../../client/index.ts';
 import { idOfKey } from '../../messaging/identity.ts';
 import type { ActorInspection } from '../../messaging/inspection.ts';
 import type { Item } from '../model/protocol.ts';
-import { stateVerdict } from '../model/summary.ts';
+import { stateSummary } from '../model/summary.ts';
 
 const INSPECTIONS_PER_ROUND = 40;
 
@@ -41,7 +41,7 @@ export class ActorStates {
     });
     return (await Promise.all(inspected)).flatMap(({ key, entry, actor }) => {
       if (this.#entries.get(key) !== entry) return [];
-      const item = { ...entry.item, ...(actor && stateVerdict(actor.state)) };
+      const item = { ...entry.item, ...(actor && stateSummary(actor.state)) };
       this.#entries.delete(key);
       this.#entries.set(key, { item, isDue: false });
       return item.status === entry.item.status ? [] : item;

@@ -14,6 +14,7 @@ import type { Kind } from '../../schemas/kind.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { shortText, stateOfHandlers } from '../model/calls.ts';
+import { withOwnDiagnosis } from '../model/diagnosis.ts';
 import { FIELD_SELECTOR, type TablePage, type TableQuery, type TableRow } from '../model/protocol.ts';
 import { mapItemOf } from '../model/summary.ts';
 
@@ -174,7 +175,7 @@ function rowOf(
   columns: readonly Column[],
   hasFailed: boolean,
 ): TableRow {
-  const { key, namespace, health, status, reason } = mapItemOf(object, kind, kinds);
+  const { key, namespace, health, status, reason } = withOwnDiagnosis(mapItemOf(object, kind, kinds), object);
   const cells = columns.map(({ cell }) => String(cell(object, client.clock.now()) ?? ''));
   const row = { key, namespace, id: idOf(object), health, status, reason, cells };
   if (health === 'bad') return row;

@@ -4,6 +4,7 @@ import type { Client } from '../../client/index.ts';
 import { qualifiedKindName } from '../../client/target.ts';
 import type { Kind } from '../../schemas/kind.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
+import { withOwnDiagnosis } from '../model/diagnosis.ts';
 import type { Item, StateCount } from '../model/protocol.ts';
 import { mapItemOf } from '../model/summary.ts';
 
@@ -41,7 +42,7 @@ export async function* takeCensus(
     const options = { namespace, limit: CENSUS_LIMITS.page, continue: token };
     const { items, metadata } = await client.list(qualifiedKindName(kind), options);
     for (const object of items) {
-      const item = mapItemOf(object, kind, kinds);
+      const item = withOwnDiagnosis(mapItemOf(object, kind, kinds), object);
       const status = states.has(item.status) || states.size < MAX_STATES ? item.status : OTHER;
       const count = (states.get(status)?.count ?? 0) + 1;
       states.set(status, { status, health: item.health, count });

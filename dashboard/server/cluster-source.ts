@@ -1,5 +1,6 @@
 // Reads a running cluster through the NATS API, with the credentials of the given client. Hosts authorize each request.
 
+import { stripVTControlCharacters } from 'node:util';
 import { firstDeadLetter } from '../../client/failures.ts';
 import type { Client } from '../../client/index.ts';
 import { collectionOf, DEFAULT_NAMESPACE, kindNamed, qualifiedKindName } from '../../client/target.ts';
@@ -21,7 +22,7 @@ import type { PlacementReport } from '../../schemas/placement-report.ts';
 import { formatSelector, labelSelectorIn, selectorOf } from '../../schemas/selector.ts';
 import type { PodMetrics } from '../../schemas/usage.ts';
 import { stateChanges } from '../model/calls.ts';
-import { withRootCauses } from '../model/diagnosis.ts';
+import { withDiagnoses } from '../model/diagnosis.ts';
 import { familyOf } from '../model/map.ts';
 import { containerStates } from '../model/pod-history.ts';
 import type {
@@ -231,7 +232,7 @@ class ClusterSource implements Source {
         );
         items.push(objects.map((object) => [mapItemOf(object, kind, kinds), object]));
       }
-      return { items: withRootCauses(items.flat()), unreadable };
+      return { items: withDiagnoses(items.flat(), atMs), unreadable };
     });
   }
 
@@ -352,7 +353,7 @@ class ClusterSource implements Source {
     const parts: Uint8Array[] = [];
     for await (const part of this.#client.logs(podPath(key), { ...LOG_LIMITS, container, previous }))
       parts.push(Buffer.from(part));
-    return Buffer.concat(parts).toString();
+    return stripVTControlCharacters(Buffer.concat(parts).toString());
   }
 
   why(key: string): Promise<PlacementReport> {

@@ -5,6 +5,7 @@ import type { Pod } from '../../schemas/pod/kind.ts';
 import { toYaml } from '../../schemas/yaml/print.ts';
 import { stateOfHandlers } from '../model/calls.ts';
 import { containerRows } from '../model/containers.ts';
+import { withOwnDiagnosis } from '../model/diagnosis.ts';
 import type { ObjectDetails } from '../model/protocol.ts';
 import { mapItemOf, referencesOf } from '../model/summary.ts';
 import type { FoundObject } from './source.ts';
@@ -29,7 +30,7 @@ export function objectDetailsOf({ object, kind, kinds, nowMs }: FoundObject): Ob
         data: hideValues(object.data),
       }
     : { ...object, metadata: { ...metadata, annotations } };
-  const item = mapItemOf(object, kind, kinds);
+  const item = withOwnDiagnosis(mapItemOf(object, kind, kinds), object, nowMs);
   const containers = kind.plural === 'pods' ? containerRows(object as Pod, nowMs) : [];
   const isPaused = conditionOf(object, 'Paused') && true;
   return {

@@ -1,11 +1,12 @@
 // Reads the kinds that a diagnosis needs and the map does not show, such as Events and NetworkPolicies.
 import { listTraffic } from '../../client/causes.ts';
 import type { Client } from '../../client/index.ts';
+import { NORMAL_REASONS } from '../../schemas/diagnosis/cause.ts';
 import { TRAFFIC_KIND } from '../../schemas/diagnosis/traffic.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 
 const MAX_OBJECTS = 1_000;
-const EVENT_SELECTORS = ['type=Warning', 'reason=Killing', 'reason=Preempted'];
+const EVENT_SELECTORS = ['type=Warning', ...NORMAL_REASONS.map((reason) => `type=Normal,reason=${reason}`)];
 /** Their values can be confidential or large, and an Event names one that is missing. */
 const NEVER_READ = ['Secret', 'ConfigMap'];
 

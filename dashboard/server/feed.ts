@@ -54,6 +54,8 @@ export class Feed {
   #problem: Problem | undefined;
   #hasKinds = false;
   #isDirty = false;
+  /** Ends the pause after the current probe. */
+  #pause = new AbortController();
   #wake = (): void => {};
 
   constructor(client: Client, namespace: string, signal: AbortSignal, isApplication = false) {
@@ -68,6 +70,7 @@ export class Feed {
     const signal = this.#signal;
     signal.addEventListener('abort', () => {
       for (const { stop } of this.#watches.values()) stop.abort();
+      this.#pause.abort();
       this.#wake();
     });
     void this.#probeUntilAborted();
@@ -88,7 +91,7 @@ export class Feed {
       nowMs: this.#client.clock.now(),
       changed: pending.flatMap(([, item]) => item ?? []),
       removed: pending.flatMap(([key, item]) => (item ? [] : key)),
-      isLoaded: this.#hasKinds && watches.every(({ isListed, problem }) => isListed || problem),
+      isLoaded: this.#isLoaded(),
       unreadable: Object.fromEntries(
         watches.flatMap(({ kind, problem }) => (problem ? [[kind.kind, problem]] : [])),
       ),
@@ -100,6 +103,12 @@ export class Feed {
       })),
       problem: this.#problem,
     };
+  }
+
+  #isLoaded(): boolean {
+    return (
+      this.#hasKinds && [...this.#watches.values()].every(({ isListed, problem }) => isListed || problem)
+    );
   }
 
   #markDirty(): void {
@@ -114,6 +123,7 @@ export class Feed {
 
   async #probeUntilAborted(): Promise<void> {
     for (let round = 0; !this.#signal.aborted; round += 1) {
+      this.#pause = new AbortController();
       const timeout = setTimeout(() => {
         this.#problem ??= { code: 'TIMEOUT', message: `no response for ${UNRESPONSIVE_MS / 1_000} s` };
         this.#markDirty();
@@ -133,7 +143,7 @@ export class Feed {
       }
       clearTimeout(timeout);
       this.#markDirty();
-      await this.#sleep(PROBE_MS);
+      await this.#sleep(PROBE_MS, this.#pause.signal);
     }
   }
 
@@ -203,6 +213,8 @@ export class Feed {
         for (const key of stale) this.#set(watch, key, undefined);
         Object.assign(watch, { isListed: true, problem: undefined });
         this.#markDirty();
+        // The problems of a page that has just opened do not wait for the next probe.
+        if (this.#isLoaded()) this.#pause.abort();
       }
       if (mayBeLarge && keys.size > CENSUS_LIMITS.watched) break;
     }

@@ -1,17 +1,17 @@
-// Keeps the root causes of a page's unhealthy items up to date. A cause can change while its item does not.
+// Keeps the diagnoses of a page's items up to date. A cause can change while its item does not.
 import { type ClusterObjects, indexObjects } from '../../schemas/diagnosis/diagnose.ts';
 import { sameJson } from '../../schemas/json.ts';
 import { BUILT_IN } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { Pod } from '../../schemas/pod/kind.ts';
-import { withRecentCrash } from '../model/containers.ts';
-import { byUrgency, failsItsWork, MAX_DIAGNOSED, needsDiagnosis, withRootCause } from '../model/diagnosis.ts';
-import type { Item } from '../model/protocol.ts';
+import { withDiagnosis, withOwnDiagnosis } from '../model/diagnosis.ts';
+import type { Health, Item } from '../model/protocol.ts';
 
 interface Entry {
-  /** From the object's own status. */
+  /** Without a diagnosis. */
   readonly item: Item;
   readonly object: KubeObject;
+  /** By the object alone. */
+  readonly ownHealth: Health;
   /** As the page has it. */
   shown: Item;
 }
@@ -31,15 +31,20 @@ export class LiveDiagnoses {
     this.#now = now;
   }
 
-  /** Returns the item to show. While its health is the same, it keeps its last diagnosis. */
+  /**
+   * Returns the item to show until the next `refresh`. Only that can end a problem, or find one of a built-in object,
+   * whose relatives may explain it.
+   */
   set(item: Item, object: KubeObject): Item {
     const before = this.#entries.get(item.key);
-    const isSame = before && before.item !== before.shown && before.item.health === item.health;
-    const shown =
-      isSame && (needsDiagnosis(item) || before.shown.cause !== item.cause)
-        ? { ...item, health: before.shown.health, reason: before.shown.reason, cause: before.shown.cause }
-        : withRecentCrash(item, object as Pod, this.#now());
-    this.#entries.set(item.key, { item, object, shown });
+    const own = withOwnDiagnosis(item, object, this.#now());
+    const isBuiltIn = BUILT_IN.of(object) !== undefined;
+    let shown = own;
+    if (before && isBuiltIn && (before.shown.cause || before.ownHealth === own.health)) {
+      const { health, reason, cause, rootReason } = before.shown;
+      shown = { ...item, health, reason, cause, rootReason };
+    } else if (isBuiltIn && own.cause) shown = { ...item, health: 'warn', reason: own.reason };
+    this.#entries.set(item.key, { item, object, ownHealth: own.health, shown });
     return shown;
   }
 
@@ -58,13 +63,17 @@ export class LiveDiagnoses {
       );
       const onMap = indexObjects(builtIn, listed);
       const unread = new Set<string>();
-      const results = this.#diagnose({
+      const objects: ClusterObjects = {
+        nowMs: this.#now(),
         list(kind, namespace) {
           if (mapped.has(kind)) return onMap.list(kind, namespace);
           if (!others.has(kind)) unread.add(kind);
           return others.get(kind)?.list(kind, namespace);
         },
-      });
+      };
+      const results = [...this.#entries.values()].map(
+        (entry) => [entry, withDiagnosis(entry.item, entry.object, objects)] as const,
+      );
       if (unread.size === 0)
         return results.flatMap(([entry, shown]) => {
           const before = entry.shown;
@@ -78,20 +87,5 @@ export class LiveDiagnoses {
         }),
       );
     }
-  }
-
-  #diagnose(objects: ClusterObjects): [Entry, Item][] {
-    const entries = [...this.#entries.values()];
-    const suspects = new Set(
-      entries.filter(({ item, object }) => needsDiagnosis(item) || failsItsWork(item, object, objects)),
-    );
-    return entries
-      .filter((entry) => suspects.has(entry) || entry.shown !== entry.item)
-      .sort((left, right) => byUrgency(left.item, right.item))
-      .map((entry, index) => {
-        const { item, object, shown } = entry;
-        if (!suspects.has(entry)) return [entry, withRecentCrash(item, object as Pod, this.#now())];
-        return [entry, index < MAX_DIAGNOSED ? withRootCause(item, object, objects) : shown];
-      });
   }
 }

@@ -79,11 +79,32 @@ export async function recentOperations(client: Client, namespace: string): Promi
     .filter(({ spec, status }) => !spec?.dryRun && !(Date.parse(status?.completionTime ?? '') < sinceMs))
     .sort((left, right) => startOf(right) - startOf(left))
     .slice(0, MAX_OPERATIONS)
-    .map(({ metadata: { name, namespace = '' }, spec, status = {} }) => {
+    .map((operation) => {
+      const {
+        metadata: { name, namespace = '' },
+        spec,
+        status = {},
+      } = operation;
       const { kind, verb, cause } = spec!;
       const { phase = 'Selecting', actors = 0, failed = 0, failures: [first] = [] } = status;
       const message = status.message ?? (first && `${first.name}: ${first.message}`);
-      return { name, namespace, kind, verb, cause, phase, actors, failed, done: doneCount(status), message };
+      const times = {
+        startMs: startOf(operation),
+        endMs: Date.parse(status.completionTime ?? '') || undefined,
+      };
+      return {
+        name,
+        namespace,
+        kind,
+        verb,
+        cause,
+        phase,
+        actors,
+        failed,
+        done: doneCount(status),
+        message,
+        ...times,
+      };
     });
 }
 
@@ -116,11 +137,12 @@ export class FailureSearches {
   }
 
   async #search(namespace: string): Promise<FailureReport> {
+    const atMs = this.#client.clock.now();
     const hidden: string[] = [];
     const options = { namespace: namespace || undefined };
     const failures = await findFailures(this.#client, undefined, options, ({ message }) =>
       hidden.push(message),
     );
-    return { failures, hidden };
+    return { atMs, failures, hidden };
   }
 }

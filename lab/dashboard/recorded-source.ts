@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { DEFINITIONS } from '../../actors/host.ts';
 import { type ActorDefinition, passiveMachine, statechartOf } from '../../actors/resources/index.ts';
 import { DEFAULT_LIMITS } from '../../actors/runtime/index.ts';
-import { withRootCauses } from '../../dashboard/model/diagnosis.ts';
+import { withDiagnoses } from '../../dashboard/model/diagnosis.ts';
 import { familyOf } from '../../dashboard/model/map.ts';
 import type { ActorHistory, Item, SessionInfo, Snapshot, Update } from '../../dashboard/model/protocol.ts';
 import { mapItemOf, mappedKinds, storedPlural } from '../../dashboard/model/summary.ts';
@@ -83,7 +83,7 @@ export class RecordedSource implements Source {
       const { object, revision = 0 } = choose(changes) ?? {};
       return kind && object ? [[{ ...mapItemOf(object, kind, this.#kinds), revision }, object] as const] : [];
     });
-    return withRootCauses(found);
+    return withDiagnoses(found);
   }
 
   async oldestMs(): Promise<number> {

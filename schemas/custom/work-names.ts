@@ -26,7 +26,7 @@ export function workName(name: string): string {
 
 /** The text of a failed step starts with the type of its event. */
 export function readableError(message: string): string {
-  return message.replace(/^(?:xstate|troupe)\.\S+(?=: )/, workName);
+  return message.replace(/(?<=^(?:\w+: )?)(?:xstate|troupe)\.\S+(?=: )/, workName);
 }
 
 /** The same as {@link workName} for a timer of an inspection, which lacks the prefix `xstate.after.`. */

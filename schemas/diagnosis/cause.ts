@@ -9,6 +9,19 @@ import type { KubeObject } from '../object.ts';
 export interface ClusterObjects {
   /** `kind` is spelled as in a manifest, and `namespace` is empty for a cluster-scoped kind. Undefined if unknown. */
   list(kind: string, namespace: string): readonly KubeObject[] | undefined;
+  /** The time of the objects. Without it, no rule gives an object time to start, or remembers a crash. */
+  readonly nowMs?: number;
+}
+
+/** For this long, what is usual while a pod starts is no failure. */
+export const START_MS = 30_000;
+
+/** The milliseconds since a timestamp. NaN if either time is unknown. */
+export function ageOf(
+  time: string | undefined,
+  { nowMs = Number.NaN }: Pick<ClusterObjects, 'nowMs'>,
+): number {
+  return nowMs - Date.parse(time ?? '');
 }
 
 /** What is wrong with one object. */
@@ -81,10 +94,10 @@ export function childrenOf(
     .sort((left, right) => createdAt(right) - createdAt(left));
 }
 
-const eventsNear = ({ metadata }: KubeObject, objects: ClusterObjects) =>
+export const eventsNear = ({ metadata }: KubeObject, objects: ClusterObjects) =>
   objects.list('Event', metadata.namespace ?? 'default') as readonly Event[] | undefined;
 
-function newestOf(events: readonly Event[]): Event | undefined {
+export function newestOf(events: readonly Event[]): Event | undefined {
   const seenAt = (event: Event) => Date.parse(lastSeen(event) ?? '') || 0;
   return events.reduce<Event | undefined>(
     (newest, one) => (newest && seenAt(newest) > seenAt(one) ? newest : one),
@@ -92,9 +105,11 @@ function newestOf(events: readonly Event[]): Event | undefined {
   );
 }
 
-/** The newest Event in the object's namespace that passes the test. */
-export function newestEvent(near: KubeObject, objects: ClusterObjects, test: (event: Event) => boolean) {
-  return newestOf((eventsNear(near, objects) ?? []).filter(test));
+/** The reasons of the Normal Events that the rules read. They also read Warnings. */
+export const NORMAL_REASONS = ['Killing', 'Preempted', 'FailedBinding'];
+
+export function eventsAbout(object: KubeObject, objects: ClusterObjects): readonly Event[] {
+  return withSubject(eventsNear(object, objects), object.metadata.uid);
 }
 
 /** The newest Event about the object that has one of these reasons, and whose message matches. */
@@ -104,9 +119,10 @@ export function eventAbout(
   objects: ClusterObjects,
   text = /^/,
 ) {
-  const events = withSubject(eventsNear(object, objects), object.metadata.uid);
   return newestOf(
-    events.filter(({ reason = '', message = '' }) => reasons.includes(reason) && text.test(message)),
+    eventsAbout(object, objects).filter(
+      ({ reason = '', message = '' }) => reasons.includes(reason) && text.test(message),
+    ),
   );
 }
 

@@ -50,13 +50,18 @@ export function formatCause({ kind, namespace, name, reason, message }: Cause): 
 }
 
 /** Indexes objects that are in memory. Any kind counts as readable, unless `kinds` lists them. */
-export function indexObjects(all: Iterable<KubeObject>, kinds?: readonly string[]): ClusterObjects {
+export function indexObjects(
+  all: Iterable<KubeObject>,
+  kinds?: readonly string[],
+  nowMs?: number,
+): ClusterObjects {
   const lists = new Map<string, KubeObject[]>();
   for (const object of all) {
     const key = `${object.kind} ${object.metadata.namespace ?? ''}`;
     (lists.get(key) ?? lists.set(key, []).get(key)!).push(object);
   }
   return {
+    nowMs,
     list: (kind, namespace) =>
       lists.get(`${kind} ${namespace}`) ?? (!kinds || kinds.includes(kind) ? [] : undefined),
   };
@@ -66,11 +71,13 @@ export function indexObjects(all: Iterable<KubeObject>, kinds?: readonly string[
 export async function withLiveObjects<Result>(
   rules: (objects: ClusterObjects) => Result,
   read: (kind: string, namespace: string) => Promise<readonly KubeObject[] | undefined>,
+  nowMs?: number,
 ): Promise<Result> {
   const lists = new Map<string, readonly KubeObject[] | undefined>();
   for (;;) {
     const unread = new Map<string, readonly [kind: string, namespace: string]>();
     const result = rules({
+      nowMs,
       list(kind, namespace) {
         const key = `${kind} ${namespace}`;
         if (!lists.has(key)) unread.set(key, [kind, namespace]);

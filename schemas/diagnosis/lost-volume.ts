@@ -1,4 +1,5 @@
 // Explains a claim whose local volume is lost with its node, and names the command that restores it. Pure.
+import type { Event } from '../event.ts';
 import type { Node } from '../node.ts';
 import type { Pod } from '../pod/kind.ts';
 import type { VolumeClaim } from '../volume/claim.ts';
@@ -7,11 +8,13 @@ import type { PersistentVolume } from '../volume/persistent-volume.ts';
 import {
   type ClusterObjects,
   conditionOf,
+  eventsNear,
   type Finding,
   failure,
+  indexedBy,
   lookUp,
   neighbors,
-  newestEvent,
+  newestOf,
 } from './cause.ts';
 
 export function lostVolume(claim: VolumeClaim, objects: ClusterObjects): Finding | undefined {
@@ -32,10 +35,13 @@ export function lostVolume(claim: VolumeClaim, objects: ClusterObjects): Finding
   return { ...problem, suspects: home.loss && home.node ? [home.node] : [] };
 }
 
+const withMissingPath = indexedBy<Event>(
+  ({ message = '' }) => /path "([^"]*)" does not exist/.exec(message)?.slice(1) ?? [],
+);
+
 /** A new computer with the old one's node name is ready, but cannot mount the volume. */
 function isPathMissing(claim: VolumeClaim, { spec }: PersistentVolume, objects: ClusterObjects): boolean {
-  const text = `path "${spec?.local?.path}" does not exist`;
-  const event = newestEvent(claim, objects, ({ message = '' }) => message.includes(text));
+  const event = newestOf(withMissingPath(eventsNear(claim, objects), spec?.local?.path));
   const pods = (event && neighbors<Pod>(claim, 'Pod', objects)) ?? [];
   return pods.some((pod) => pod.metadata.uid === event?.involvedObject?.uid && !conditionOf(pod, 'Ready'));
 }

@@ -1,30 +1,34 @@
 // What is wrong with a pod: its scheduling, its node, its volumes, one of its containers, or its work in NATS. Pure.
-import { lastSeen } from '../columns/events.ts';
+import type { Event } from '../event.ts';
 import { HEARTBEAT_LATE } from '../node.ts';
-import type { Container } from '../pod/container.ts';
 import type { Pod } from '../pod/kind.ts';
 import { NOT_SUBSCRIBED, SUBSCRIBED } from '../pod/subscribed-gate.ts';
 import { claimNameOf } from '../pod/volume-claims.ts';
 import type { VolumeClaim } from '../volume/claim.ts';
 import {
+  ageOf,
   type ClusterObjects,
   conditionOf,
   eventAbout,
+  eventsNear,
   type Finding,
   failure,
+  indexedBy,
   lookUp,
-  newestEvent,
+  newestOf,
   type Problem,
   type Rule,
+  START_MS,
   waiting,
 } from './cause.ts';
-import { type ContainerStatus, currentExit } from './exit.ts';
+import { containerProblem, SETUP_EVENTS } from './containers.ts';
 import { lostVolume } from './lost-volume.ts';
+import { runningProblem, throttlingProblem } from './running.ts';
 import { refusalProblem, trafficProblem } from './traffic.ts';
 
-const SETUP_EVENTS = ['FailedMount', 'FailedAttachVolume', 'FailedCreatePodSandBox'];
-const IMAGE_REASONS = ['ErrImagePull', 'ImagePullBackOff', 'ErrImageNeverPull', 'InvalidImageName'];
-const STARTING_REASONS = ['ContainerCreating', 'PodInitializing'];
+/** The scheduler's words for a claim that may only be new. */
+const AWAITS_CLAIM = /unbound immediate PersistentVolumeClaims|waiting for ephemeral volume controller/;
+const MISSING_CLAIM = /persistentvolumeclaim "([^"]+)" not found/;
 
 export const podRule: Rule<Pod> = (pod, objects) => {
   const { phase, reason, message } = pod.status ?? {};
@@ -46,10 +50,13 @@ export const podRule: Rule<Pod> = (pod, objects) => {
   }
   if (node && phase !== 'Failed' && conditionOf(node, HEARTBEAT_LATE))
     return { ...failure('NodeLate', `its node ${nodeName} is late`), suspects: [node] };
-  if (conditionOf(pod, 'Ready')) return trafficProblem(pod, objects);
+  if (conditionOf(pod, 'Ready')) return runningProblem(pod, objects);
   if (!nodeName) return schedulingProblem(pod, objects);
   const problem = containerProblem(pod, objects) ?? setupProblem(pod, objects);
-  if (!problem) return trafficProblem(pod, objects) ?? gateProblem(pod) ?? readinessProblem(pod);
+  if (!problem || problem.isWaiting) {
+    const others = [trafficProblem(pod, objects), throttlingProblem(pod), gateProblem(pod, objects)];
+    return others.find((one) => one && !one.isWaiting) ?? problem ?? others.at(-1) ?? readinessProblem(pod);
+  }
   // A refusal can end a program, or keep it from becoming ready.
   const refusal = refusalProblem(pod, objects);
   return refusal ? { ...problem, message: `${problem.message}; in NATS, ${refusal.message}` } : problem;
@@ -67,6 +74,11 @@ function lostClaimsOf(pod: Pod, objects: ClusterObjects): VolumeClaim[] {
   return claimsOf(pod, objects).filter((claim) => lostVolume(claim, objects));
 }
 
+/** By the name of the victim, and by that name without its generated end. */
+const preemptionsOf = indexedBy<Event>(({ reason, involvedObject: { name = '' } = {} }) =>
+  reason === 'Preempted' ? [name, name.replace(/[^-]+$/, '')] : [],
+);
+
 function schedulingProblem(pod: Pod, objects: ClusterObjects): Finding {
   const { name, generateName } = pod.metadata;
   const condition = conditionOf(pod, 'PodScheduled', 'False');
@@ -75,87 +87,19 @@ function schedulingProblem(pod: Pod, objects: ClusterObjects): Finding {
     return waiting(condition?.reason ?? 'Pending', condition?.message ?? `it waits for ${schedulerName}`);
   }
   const claims = claimsOf(pod, objects);
-  const preempted = newestEvent(pod, objects, ({ reason, involvedObject }) => {
-    const victim = involvedObject?.name ?? '';
-    return reason === 'Preempted' && (victim === name || (!!generateName && victim.startsWith(generateName)));
-  });
-  if (!preempted) return { ...failure('Unschedulable', condition.message), suspects: claims };
+  const preempted = newestOf(
+    [name, generateName].flatMap((term) => (term ? preemptionsOf(eventsNear(pod, objects), term) : [])),
+  );
+  if (!preempted) {
+    const { message = '' } = condition;
+    const missing = MISSING_CLAIM.exec(message)?.[1];
+    const awaitsClaim =
+      AWAITS_CLAIM.test(message) || claims.some(({ metadata }) => metadata.name === missing);
+    const isStarting = awaitsClaim && ageOf(pod.metadata.creationTimestamp, objects) < START_MS;
+    return { ...failure('Unschedulable', message), ...(isStarting && { isWaiting: true }), suspects: claims };
+  }
   const text = `it replaces ${preempted.involvedObject?.name}, which a pod of higher priority preempted`;
   return failure('Preempted', `${text}: ${condition.message}`, 'spec.priorityClassName');
-}
-
-function containerProblem(pod: Pod, objects: ClusterObjects): Problem | undefined {
-  const lists = [
-    ['initContainers', pod.status?.initContainerStatuses],
-    ['containers', pod.status?.containerStatuses],
-  ] as const;
-  for (const [field, statuses = []] of lists) {
-    for (const [index, container] of (pod.spec![field] ?? []).entries()) {
-      const status = statuses.find(({ name }) => name === container.name);
-      const problem = status && !status.ready && problemOf(pod, container, status, objects);
-      if (!problem) continue;
-      const path = [`spec.${field}[${index}]`, problem.path].filter(Boolean).join('.');
-      return { ...problem, message: `container ${container.name}: ${problem.message}`, path };
-    }
-  }
-  return undefined;
-}
-
-/** Paths are relative to the container. */
-function problemOf(pod: Pod, container: Container, status: ContainerStatus, objects: ClusterObjects) {
-  const { reason = 'ContainerCreating', message } = status.state?.waiting ?? {};
-  if (IMAGE_REASONS.includes(reason)) {
-    const detail = eventAbout(pod, ['Failed'], objects, /^Failed to pull/)?.message;
-    return failure('ImagePullFailed', detail ?? message, 'image');
-  }
-  if (![...STARTING_REASONS, 'CrashLoopBackOff'].includes(reason)) return failure(reason, message);
-  if (status.state?.terminated?.exitCode === 0) return undefined;
-  const probeEvent = (reasons: string[], text: RegExp) =>
-    newestEvent(
-      pod,
-      objects,
-      ({ involvedObject: about, reason = '', message = '' }) =>
-        about?.uid === pod.metadata.uid &&
-        about?.fieldPath?.endsWith(`{${container.name}}`) === true &&
-        reasons.includes(reason) &&
-        text.test(message),
-    )?.message;
-  const exit = currentExit(pod, status);
-  if (status.state?.waiting && STARTING_REASONS.includes(reason)) {
-    // After a restart of the node, a volume or sandbox that has failed since the last exit is the cause.
-    const setup = eventAbout(pod, SETUP_EVENTS, objects);
-    if (setup && Date.parse(lastSeen(setup) ?? '') >= Date.parse(exit?.finishedAt ?? '')) return undefined;
-  }
-  if (exit?.reason === 'OOMKilled') {
-    const limit = container.resources?.limits?.memory;
-    const text = limit ? `it exceeded its memory limit of ${limit}` : 'its node ran out of memory';
-    return failure('OOMKilled', text, 'resources.limits.memory');
-  }
-  const startError = exit?.reason === 'StartError' && exit.message;
-  const killed =
-    exit &&
-    !startError &&
-    /failed (liveness|startup) probe/.exec(probeEvent(['Killing'], /failed \w+ probe/) ?? '');
-  if (killed) {
-    const probe = killed[1]!;
-    const detail = probeEvent(['Unhealthy'], new RegExp(`^${probe} probe`, 'i'));
-    const text = `its ${probe} probe killed it${detail ? `: ${detail}` : ''}`;
-    return failure(
-      probe === 'liveness' ? 'LivenessProbeFailed' : 'StartupProbeFailed',
-      text,
-      `${probe}Probe`,
-    );
-  }
-  if (exit && !status.state?.running) {
-    const text = `it exited with code ${exit.exitCode}, after ${status.restartCount} restarts`;
-    return failure('ContainerExited', startError ? `${text}: ${startError}` : text);
-  }
-  const isStarting = status.started === false && container.startupProbe;
-  const failed = status.state?.running && probeEvent(['Unhealthy'], isStarting ? /^Startup/ : /^Readiness/);
-  if (!failed) return undefined;
-  return isStarting
-    ? { ...waiting('Starting', failed), path: 'startupProbe' }
-    : failure('ReadinessProbeFailed', failed, 'readinessProbe');
 }
 
 /** A problem that keeps all containers from being created. */
@@ -172,10 +116,12 @@ function setupProblem(pod: Pod, objects: ClusterObjects): Finding | undefined {
   return event && { ...failure(event.reason!, event.message), suspects: lostClaimsOf(pod, objects) };
 }
 
-function gateProblem(pod: Pod): Problem | undefined {
+function gateProblem(pod: Pod, objects: ClusterObjects): Problem | undefined {
   const { reason, message = '' } = conditionOf(pod, SUBSCRIBED, 'False') ?? {};
-  if (reason === NOT_SUBSCRIBED) return conditionOf(pod, 'ContainersReady') && waiting(reason, message);
-  return reason ? failure(reason, message, 'spec.readinessGates') : undefined;
+  const ready = conditionOf(pod, 'ContainersReady');
+  if (!reason || (reason === NOT_SUBSCRIBED && !ready)) return undefined;
+  const isLate = reason !== NOT_SUBSCRIBED || ageOf(ready!.lastTransitionTime, objects) >= START_MS;
+  return isLate ? failure(reason, message, 'spec.readinessGates') : waiting(reason, message);
 }
 
 function readinessProblem(pod: Pod): Finding {

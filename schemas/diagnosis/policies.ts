@@ -4,7 +4,7 @@ import type { NetworkPolicy, PolicyPeer, PolicyPort } from '../network-policy.ts
 import type { Pod } from '../pod/kind.ts';
 import type { LabelSelector } from '../references.ts';
 import { matches, selectorOf } from '../selector.ts';
-import { type ClusterObjects, lookUp, neighbors } from './cause.ts';
+import { type ClusterObjects, indexedBy, lookUp, neighbors } from './cause.ts';
 
 const NAMESPACE_NAME = 'kubernetes.io/metadata.name';
 
@@ -72,6 +72,10 @@ export function rulesOf({ spec }: NetworkPolicy, direction: 'ingress' | 'egress'
   return rules.map(({ from, to, ports = [] }) => ({ peers: from ?? to ?? [], ports }));
 }
 
+const withFirstLabel = indexedBy<NetworkPolicy>(({ spec }) => [
+  Object.entries(spec?.podSelector?.matchLabels ?? {})[0]?.join(),
+]);
+
 /** The policies that isolate the pod, those with rules first, if none allows the connection. Otherwise empty. */
 export function blockingPolicies(
   pod: Pod,
@@ -81,11 +85,15 @@ export function blockingPolicies(
 ): NetworkPolicy[] {
   if (pod.spec?.hostNetwork) return [];
   const { namespace = '', labels = {} } = pod.metadata;
-  const isolating = (neighbors<NetworkPolicy>(pod, 'NetworkPolicy', objects) ?? []).filter(
-    ({ spec }) =>
-      spec?.policyTypes?.some((type) => type.toLowerCase() === direction) &&
-      selects(spec.podSelector, labels),
-  );
+  const all = neighbors<NetworkPolicy>(pod, 'NetworkPolicy', objects);
+  const terms = [undefined, ...Object.entries(labels).map(String)];
+  const isolating = terms
+    .flatMap((term) => withFirstLabel(all, term))
+    .filter(
+      ({ spec }) =>
+        spec?.policyTypes?.some((type) => type.toLowerCase() === direction) &&
+        selects(spec.podSelector, labels),
+    );
   const isAllowed = isolating
     .flatMap((policy) => rulesOf(policy, direction))
     .some(
@@ -94,5 +102,9 @@ export function blockingPolicies(
         (ports.length === 0 || ports.some((one) => covers(one, port))),
     );
   const count = (policy: NetworkPolicy): number => rulesOf(policy, direction).length;
-  return isAllowed ? [] : isolating.sort((left, right) => count(right) - count(left));
+  return isAllowed
+    ? []
+    : isolating.sort(
+        (left, right) => count(right) - count(left) || left.metadata.name.localeCompare(right.metadata.name),
+      );
 }

@@ -24,6 +24,7 @@ import {
   type Rule,
   waiting,
 } from './cause.ts';
+import { lastingFailedJob, lastingFailedPod } from './jobs.ts';
 import { lostVolume } from './lost-volume.ts';
 import { podRule } from './pod.ts';
 import type { Peer } from './policies.ts';
@@ -37,8 +38,8 @@ import {
   strayPods,
   unknownPortText,
 } from './requests.ts';
+import { workProblem } from './running.ts';
 import { autoscalerRule, jetStreamRule, scalingProblem } from './scaling.ts';
-import { workProblem } from './traffic.ts';
 
 /** The kinds in which the children of a custom resource are sought. */
 const CHILD_KINDS = ['Deployment', 'StatefulSet', 'DaemonSet', 'Job', 'Pod', 'PersistentVolumeClaim'];
@@ -65,11 +66,14 @@ interface Counts {
 
 function workload(object: KubeObject, counts: Counts, objects: ClusterObjects): Finding | undefined {
   const { desired = 0, ready = 0, updated = desired } = counts;
-  const children = childrenOf(object, [object.kind === 'Deployment' ? 'ReplicaSet' : 'Pod'], objects);
   const isSurging =
     object.kind === 'Deployment' && !object.spec?.paused && Number(object.status?.replicas) > desired;
   if (ready >= desired && updated >= desired && !isSurging)
     return workProblem(object, objects) ?? scalingProblem(object, objects);
+  const all = childrenOf(object, [object.kind === 'Deployment' ? 'ReplicaSet' : 'Pod'], objects);
+  const live = all.filter(({ status }) => status?.phase !== 'Failed');
+  // A pod that has been replaced, as after an eviction, is no cause.
+  const children = live.length >= desired ? live : all;
   const isShort = object.kind !== 'Deployment' && children.length < desired;
   const refused = isShort && refusedCreation(object, objects);
   if (refused) return refused;
@@ -120,27 +124,47 @@ const job: Rule<Kinds['jobs']> = (object, objects) => {
   if (conditionOf(object, 'Complete') || object.spec?.suspend) return undefined;
   const [failed, suspects] = [conditionOf(object, 'Failed'), childrenOf(object, ['Pod'], objects)];
   if (failed) return { ...failure(failed.reason ?? 'Failed', failed.message), suspects };
-  if (object.status?.ready) return workProblem(object, objects);
+  if (object.status?.ready) {
+    const retried = lastingFailedPod(suspects as Pod[], objects);
+    return retried
+      ? waiting('Retrying', 'it runs again after a failure', [retried])
+      : workProblem(object, objects);
+  }
   const refused = !object.status?.active && refusedCreation(object, objects);
-  return refused || waiting('NotRunning', 'it has no running pod', suspects);
+  const succeeded = suspects.findIndex(({ status }) => status?.phase === 'Succeeded');
+  const current = suspects.filter(
+    ({ status }, index) => status?.phase !== 'Failed' || succeeded < 0 || index < succeeded,
+  );
+  return refused || waiting('NotRunning', 'it has no running pod', current);
 };
 
 const cronJob: Rule<Kinds['cronjobs']> = (object, objects) => {
   const [newest] = childrenOf(object, ['Job'], objects);
   if (!newest) return refusedCreation(object, objects);
-  const isHealthy = !job(newest as Kinds['jobs'], objects);
+  const failed = lastingFailedJob(object, objects);
+  if (failed && failed !== newest)
+    return waiting('JobFailed', 'no Job has completed since one failed', [failed]);
+  const isHealthy = conditionOf(newest, 'Failed') ? !failed : !job(newest as Kinds['jobs'], objects);
   return isHealthy ? undefined : waiting('JobNotComplete', 'its newest Job has not completed', [newest]);
 };
 
 const withLabel = indexedBy<Pod>(({ metadata }) => Object.entries(metadata.labels ?? {}).map(String));
+const withPodLabel = indexedBy<Kinds['deployments']>(({ spec }) =>
+  Object.entries(spec?.template.metadata?.labels ?? {}).map(String),
+);
+
+/** The objects with the label of the selector that the fewest have. */
+function withRarest<T>(
+  find: ReturnType<typeof indexedBy<T>>,
+  all: readonly T[] | undefined,
+  selector: readonly [string, string][],
+): readonly T[] {
+  return selector.map((label) => find(all, String(label))).sort((a, b) => a.length - b.length)[0] ?? [];
+}
 
 function selectedPods(object: Kinds['services'], objects: ClusterObjects): Pod[] {
   const selector = Object.entries(object.spec?.selector ?? {});
-  const all = neighbors<Pod>(object, 'Pod', objects);
-  const [fewest = []] = selector
-    .map((label) => withLabel(all, String(label)))
-    .sort((a, b) => a.length - b.length);
-  return fewest.filter(({ metadata }) =>
+  return withRarest(withLabel, neighbors<Pod>(object, 'Pod', objects), selector).filter(({ metadata }) =>
     selector.every(([name, value]) => metadata.labels?.[name] === value),
   );
 }
@@ -177,7 +201,9 @@ const endpoints: Rule<Kinds['services']> = (object, objects) => {
     const selects = (labels: Record<string, string> = {}) =>
       selector.every(([name, value]) => labels[name] === value);
     const owners = ['Deployment', 'StatefulSet', 'DaemonSet']
-      .flatMap((kind) => neighbors<Kinds['deployments']>(object, kind, objects) ?? [])
+      .flatMap((kind) =>
+        withRarest(withPodLabel, neighbors<Kinds['deployments']>(object, kind, objects), selector),
+      )
       .filter(({ spec }) => selects(spec?.template.metadata?.labels));
     if (owners.length > 0) return waiting('NoEndpoints', 'its workload has no pod', owners);
     const text = selector.map(([name, value]) => `${name}=${value}`).join();
@@ -264,6 +290,9 @@ const claim: Rule<Kinds['persistentvolumeclaims']> = (object, objects) => {
   const event = eventAbout(object, ['ProvisioningFailed', 'FailedBinding', 'VolumeMismatch'], objects);
   return event ? failure(event.reason!, event.message) : waiting('Pending', 'it is not bound yet');
 };
+
+const volume: Rule<Kinds['persistentvolumes']> = ({ status }) =>
+  status?.phase === 'Failed' ? failure('VolumeFailed', status.message) : undefined;
 
 const snapshot: Rule<Kinds['volumesnapshots']> = ({ status }) => {
   if (status?.error) return failure('SnapshotFailed', status.error.message);
@@ -357,6 +386,7 @@ const RULES: Readonly<Record<string, Rule<never>>> = {
   Service: service,
   Ingress: ingress,
   PersistentVolumeClaim: claim,
+  PersistentVolume: volume,
   VolumeSnapshot: snapshot,
   VolumeSnapshotClass: snapshotClass,
   Node: node,

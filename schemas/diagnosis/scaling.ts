@@ -11,6 +11,7 @@ import {
   conditionOf,
   type Finding,
   failure,
+  indexedBy,
   lookUp,
   neighbors,
   type Rule,
@@ -34,15 +35,18 @@ export const jetStreamRule: Rule<KubeObject> = (object, objects) => {
   return type ? failure(type, conditionOf(object, type)!.message) : undefined;
 };
 
+/** By stream, and by `STREAM/CONSUMER`. */
+const withQueue = indexedBy<NatsConsumer>(({ metadata, spec }) => [
+  spec?.stream_name,
+  `${spec?.stream_name}/${spec?.durable_name ?? metadata.name}`,
+]);
+const withTarget = indexedBy<HorizontalPodAutoscaler>(({ spec }) => [spec?.scaleTargetRef.name]);
+
 /** The consumers with a problem, among those that `wanted` names as `STREAM/CONSUMER` or by their stream. */
 function failingConsumers(near: KubeObject, objects: ClusterObjects, wanted: () => readonly string[]) {
-  return (neighbors<NatsConsumer>(near, 'NatsConsumer', objects) ?? []).filter((consumer) => {
-    const { metadata, spec } = consumer;
-    const name = `${spec?.stream_name}/${spec?.durable_name ?? metadata.name}`;
-    return (
-      jetStreamRule(consumer, objects) && wanted().some((one) => one === name || one === spec?.stream_name)
-    );
-  });
+  const all = neighbors<NatsConsumer>(near, 'NatsConsumer', objects);
+  const named = all?.length ? wanted().flatMap((name) => withQueue(all, name)) : [];
+  return named.filter((consumer) => jetStreamRule(consumer, objects));
 }
 
 function consumerProblem(consumers: readonly KubeObject[]): Finding | undefined {
@@ -99,10 +103,10 @@ export const autoscalerRule: Rule<HorizontalPodAutoscaler> = (autoscaler, object
 /** Why a workload whose pods are all ready may still do no work: its autoscaler, or a consumer that it may read. */
 export function scalingProblem(workload: KubeObject, objects: ClusterObjects): Finding | undefined {
   const { kind, metadata } = workload;
-  const autoscalers = neighbors<HorizontalPodAutoscaler>(workload, 'HorizontalPodAutoscaler', objects) ?? [];
-  const failing = autoscalers.filter((autoscaler) => {
+  const autoscalers = neighbors<HorizontalPodAutoscaler>(workload, 'HorizontalPodAutoscaler', objects);
+  const failing = withTarget(autoscalers, metadata.name).filter((autoscaler) => {
     const { apiVersion = '', ...target } = autoscaler.spec!.scaleTargetRef;
-    if (target.kind !== kind || target.name !== metadata.name) return false;
+    if (target.kind !== kind) return false;
     const finding = groupOf({ apiVersion }) === groupOf(workload) && autoscalerRule(autoscaler, objects);
     return finding && (!finding.isWaiting || finding.suspects?.length);
   });

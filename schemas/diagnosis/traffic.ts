@@ -18,12 +18,10 @@ import {
   type ClusterObjects,
   childrenOf,
   conditionOf,
-  type Finding,
   failure,
   lookUp,
   neighbors,
   type Problem,
-  waiting,
 } from './cause.ts';
 import { ANY_JETSTREAM, allows, neededGrant } from './missing-grant.ts';
 
@@ -70,7 +68,7 @@ export function trafficProblem(pod: Pod, objects: ClusterObjects): Problem | und
   return problems.find(Boolean);
 }
 
-function podsOf(object: KubeObject, objects: ClusterObjects): Pod[] {
+export function podsOf(object: KubeObject, objects: ClusterObjects): Pod[] {
   if (object.kind === 'Pod') return [object as Pod];
   const owners = object.kind === 'Deployment' ? childrenOf(object, ['ReplicaSet'], objects) : [object];
   return owners.flatMap((owner) => childrenOf(owner, ['Pod'], objects) as Pod[]);
@@ -97,22 +95,6 @@ export function unreadTraffic(all: readonly KubeObject[], objects: ClusterObject
     ? `${nodes} did not report it`
     : 'you may not list pods in the group metrics.k8s.io';
   return `The NATS traffic of ${pods} is unknown: ${why}.`;
-}
-
-/** Why a workload whose pods are all ready may still fail its work. */
-export function workProblem(workload: KubeObject, objects: ClusterObjects): Finding | undefined {
-  if (!neighbors(workload, TRAFFIC_KIND, objects)?.length) return undefined;
-  const pods = podsOf(workload, objects).filter(
-    (pod) => conditionOf(pod, 'Ready') && !pod.metadata.deletionTimestamp,
-  );
-  const failing = pods.filter((pod) => trafficProblem(pod, objects));
-  if (failing.length === 0) return undefined;
-  const verb = failing.length === 1 ? 'has' : 'have';
-  return waiting(
-    'PodProblem',
-    `${failing.length} of ${pods.length} ready pods ${verb} a problem in NATS`,
-    failing,
-  );
 }
 
 export function accountOf({ metadata, spec }: Pod, objects: ClusterObjects) {

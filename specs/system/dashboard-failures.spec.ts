@@ -194,6 +194,36 @@ test.each([false, true])('a dashboard with allowSend: %s has no buttons that rep
   expect(await page.getByRole('link', { name: 'Send', exact: true }).count()).toBe(Number(allowSend));
 });
 
+test('the search finds a failure by the ID of its cause', async () => {
+  const { page } = await open();
+  const cause = await page.locator('.cause', { hasText: 'no truck' }).getAttribute('aria-label');
+  await page.getByLabel('Search').fill(cause!);
+  await page.locator('.cause', { hasText: 'cannot add' }).waitFor({ state: 'detached' });
+  expect(await page.locator('.cause h3').allTextContents()).toEqual(['Order stopped by an error in ship']);
+});
+
+test('an actor that an error has stopped is stuck, with its stack', async () => {
+  const { page } = await openActor('orders', 'o1');
+  await page.locator('.vitals', { hasText: /HealthStuck.*no truck for 201/ }).waitFor();
+  await page.getByLabel('Failed work').getByText('bookTruck').first().waitFor();
+  await save(page, 'stopped');
+});
+
+test.each([
+  ['no truck', 12],
+  ['cannot add', 2],
+])('a retry of "%s" before the fix says that the work has failed again', async (hasText, count) => {
+  const { page, click } = await open();
+  await page.locator('.cause', { hasText }).getByRole('button', { name: 'Retry all…' }).click();
+  await click('Retry');
+  await page
+    .locator('.operation', {
+      hasText: new RegExp(`Failed again.*${count} of ${count} actors${count} actors have`),
+    })
+    .waitFor();
+  await save(page, 'failed-again');
+});
+
 test('after the fix, the buttons retry one actor and cancel the work of another', async () => {
   isBroken = false;
   const { page, click, faults } = await openActor('wallets', 'bob');
@@ -215,7 +245,7 @@ test('a whole cause is retried after a confirmation, with its progress', async (
   await cause.getByRole('button', { name: 'Retry all…' }).click();
   await page.getByRole('dialog', { name: 'Retry 11 actors?' }).waitFor();
   await click('Retry');
-  await page.locator('.operation', { hasText: /Succeeded.*11 of 11 actors/ }).waitFor();
+  await page.locator('.operation', { hasText: /Retried.*11 of 11 actorsNo work has failed again/ }).waitFor();
   await cause.waitFor({ state: 'detached' });
   await page.locator('.census [aria-label=Order] .bar', { hasText: 'shipped38' }).waitFor();
   await save(page, 'retried');

@@ -125,7 +125,7 @@ test('a pod shows why it is Pending, its timers and its Events', async () => {
   await page.getByRole('link', { name: 'Statechart' }).click();
   await untilVisible(page, '.state.current', 'unschedulable');
   await untilVisible(page, '.taken .label', 'pod.unplaced');
-  await untilVisible(page, '.vitals', /^HealthPending.*after replace.*h1, shard/);
+  await untilVisible(page, '.vitals', /^HealthUnschedulable.*after replace.*h1, shard/);
   await page.getByLabel('Details').getByRole('link', { name: 'Events' }).click();
   await untilVisible(page, 'table[aria-label=Events] tr', 'FailedScheduling');
   await page.getByRole('link', { name: 'Messages' }).click();
@@ -161,7 +161,7 @@ test('a crashing pod opens on its containers and its log, and the Events list it
   await page.getByLabel('Find in the log').fill('DATABASE');
   await untilVisible(page, '.details pre', /^no database$/);
   await page.getByRole('link', { name: 'Statechart' }).click();
-  await untilVisible(page, '.vitals', /^Health(CrashLoopBackOff|Error).*runningA node has the pod/);
+  await untilVisible(page, '.vitals', /^HealthContainerExited.*runningA node has the pod/);
   await untilVisible(page, '.containers tr', '3 (Error)');
   await page.getByRole('link', { name: 'Messages' }).click();
   await untilVisible(page, '.messages .pill[data-health=bad]', /CrashLoopBackOff|Error/);
@@ -191,6 +191,45 @@ test('every problem can be shown, and a container has its usage and limits', asy
   await page.getByRole('link', { name: 'Open pod' }).click();
   await untilVisible(page, '.containers tr', /120m of 200m.*48Mi of 64Mi/);
   await page.close();
+});
+
+test('small cells follow their pods without a change of them, and a row shows all its Services', async () => {
+  const run = ({ attempt }: any) => (attempt === 0 ? { exitAfterMs: 100, exitCode: 1 } : {});
+  await using own = await startCluster({ time: 'virtual', images: { 'web:1': { run } } });
+  const spec = { selector: { app: 'web' }, ports: [{ port: 80 }] };
+  const services = [...'abcdef'].map((name) => ({
+    apiVersion: 'v1',
+    kind: 'Service',
+    metadata: { name },
+    spec,
+  }));
+  await own.apply([deployment('web', 8), ...services] as never);
+  await own.advance('20s');
+  opened = await openPage(browser, (await own.dashboard()).url);
+  const { page } = opened;
+  await untilVisible(page, '.cell[data-health=warn]');
+  await own.advance('1m');
+  await untilDetached(page, '.cell[data-health=warn]');
+  expect(await page.locator('.cell[data-health=good]').count()).toBe(8);
+  await page.getByRole('button', { name: 'and 2 more' }).click();
+  await untilDetached(page, '.entries .more');
+  expect(await names(page, '.entries')).toEqual([...'abcdef']);
+  await page.close();
+});
+
+test('the search finds a cause, and a narrow window shows the selected pod beside its panel', async () => {
+  const page = await open('map', { viewport: { width: 800, height: 600 } });
+  await page.getByLabel('Search').fill('shop/ unschedulable');
+  await untilDetached(page, '.object', 'mailer');
+  await untilVisible(page, '.problems article', /^Unschedulable/);
+  await page.getByLabel('Search').fill('');
+  const chip = page.locator('.chip', { hasText: await podOf('web') });
+  await chip.click();
+  await untilVisible(page, '.panel .containers');
+  const [selected, panel] = [(await chip.boundingBox())!, (await page.locator('.panel').boundingBox())!];
+  expect(selected.y).toBeGreaterThan(0);
+  expect(selected.y + selected.height).toBeLessThanOrEqual(panel.y);
+  expect(panel.y + panel.height).toBeLessThanOrEqual(600);
 });
 
 test("a pod's NATS subjects are plain text", async () => {

@@ -1,5 +1,5 @@
 // Starts the agent's auxiliary subsystems: log and exec streams, log rotation, usage sampling, volume provisioning, and
-// the local storage and node pressure monitors.
+// the monitors of local storage, CPU throttling and node pressure.
 import type { Bus, Random } from '../../../messaging/ports.ts';
 import type { Family } from '../../../messaging/telemetry/metrics.ts';
 import type { CountersRequest, NodeCounters, NodeTraffic, NodeUse } from '../../../schemas/usage.ts';
@@ -11,6 +11,7 @@ import { TotalsReader } from './metrics/totals.ts';
 import { readTraffic, type TrafficSource } from './metrics/traffic.ts';
 import type { PodWorkers } from './pod/pod-workers.ts';
 import { EphemeralStorageMonitor } from './resources/ephemeral-storage.ts';
+import { ThrottlingMonitor } from './resources/throttling.ts';
 import { type ComputerUse, UsageSampler } from './resources/usage.ts';
 import type { NodeScope } from './scope.ts';
 import { ClaimStats } from './storage/claim-stats.ts';
@@ -74,6 +75,7 @@ export function startSubsystems(options: SubsystemOptions): AgentSubsystems {
   };
   void new LogRotator(scope, podWorkers, rotations).run();
   void new EphemeralStorageMonitor(scope, podWorkers).run();
+  if (meter) void new ThrottlingMonitor(scope, podWorkers, meter).run();
   if (pressure) void new EvictionManager({ node: scope, podWorkers: podWorkers, ...pressure }).run();
   return {
     streams: new NodeStreams({ node: scope, podWorkers, acceptor, logs }),

@@ -12,6 +12,7 @@ import { CALL_RECORDING_MS, type RecordedCalls } from '../../../messaging/record
 import { parseInspect } from '../../../messaging/subjects.ts';
 import type { Attributes } from '../../../schemas/access/attributes.ts';
 import { isAdministrator, type UserInfo } from '../../../schemas/access/user.ts';
+import { stuckConditionOf } from '../../../schemas/custom/stuck.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { groupOf, resourceOf } from '../../../schemas/kind.ts';
 import {
@@ -174,6 +175,7 @@ export class Inspector {
       dueMs,
       ...purposeOfTimer(newest, name, id),
     }));
+    const stuck = stuckConditionOf(stored.object);
     const actor = {
       revision: entry.revision,
       state: value,
@@ -182,7 +184,12 @@ export class Inspector {
       quarantine,
       isCancelled:
         stored.actor.machine?.status === 'error' ? stored.actor.failedMachine?.isCancelled : undefined,
-      stuck: stored.actor.stuck?.[0],
+      stuck: stuck && {
+        since: stuck.lastTransitionTime,
+        reason: stuck.reason,
+        message: stuck.message,
+        stack: stuck.stack,
+      },
       isRetrying: Object.keys(stored.actor.failingSince ?? {}).length > 0 || undefined,
     };
     return { actor, record: whole };

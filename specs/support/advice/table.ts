@@ -18,7 +18,7 @@ export const RUN_IN_MEMORY = [
   'cli/resources.ts: api-resources',
   'cli/run.ts: --help',
   'daemon/node/settings/registration.ts: label nodes',
-  'client/diagnosis.ts: actor edit',
+  'client/actor-problems.ts: actor edit',
   'client/failures.ts: ‹words›',
 ];
 

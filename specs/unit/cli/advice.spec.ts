@@ -208,7 +208,11 @@ describe('advice on a cluster in memory [long]', () => {
     await door.send({ type: 'ring' });
     await door.until(({ status }: any) => status.conditions?.length > 0);
     await printed('actor cancel door/a');
-    await follow('client/diagnosis.ts: actor edit', await printed('why door/a'), 'door/a --state closed');
+    await follow(
+      'client/actor-problems.ts: actor edit',
+      await printed('why door/a'),
+      'door/a --state closed',
+    );
     await untilNoProblem('door/a');
   });
 

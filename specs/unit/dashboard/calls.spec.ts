@@ -197,13 +197,14 @@ describe('the limits', () => {
 
 test.each([
   ['Healthy', {}, {}],
+  ['Stuck', { actor: { stuck: {} } }, {}],
   ['Unknown', {}, undefined],
   ['Failed work', {}, { cause: {} }],
   ['Failed work', { refusedBy: [{}] }, {}],
   ['Not served', { isUnserved: true }, {}],
   ['Retrying', { actor: { isRetrying: true } }, {}],
   ['Cancelled', { actor: { isCancelled: true } }, {}],
-  ['Overdue', { actor: { timers: [{ dueMs: 0 }] } }, {}],
+  ['Overdue', { actor: { timers: [{ name: 'expire', dueMs: 0 }] } }, {}],
   ['Healthy', { actor: { timers: [{ name: 'troupe.edited', dueMs: 0 }] } }, {}],
 ])('the health is %s for %j with the dead letters %j', (title, inspection: any, letters: any) => {
   expect(healthOf(inspection, letters, 3_600_000).title).toBe(title);

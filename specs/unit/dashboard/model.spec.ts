@@ -3,13 +3,13 @@ import fc from 'fast-check';
 import { createMachine } from 'xstate';
 import { DEFINITIONS } from '../../../actors/host.ts';
 import { statechartOf } from '../../../actors/resources/index.ts';
-import { withRecentCrash } from '../../../dashboard/model/containers.ts';
 import {
   conversationLines,
   isRoutine,
   partiesOf,
   sinceLastRequest,
 } from '../../../dashboard/model/conversation.ts';
+import { withOwnDiagnosis } from '../../../dashboard/model/diagnosis.ts';
 import { stateAt, stateBars } from '../../../dashboard/model/lanes.ts';
 import { buildClusterMap, familyOf } from '../../../dashboard/model/map.ts';
 import { partyOf } from '../../../dashboard/model/names.ts';
@@ -30,17 +30,25 @@ function item(key: string, more: Partial<Item> = {}): Item {
 }
 
 describe('a summary', () => {
-  const summary = (plural: string, more: object) =>
-    mapItemOf(
-      { metadata: { name: 'a', namespace: 'n' }, ...more } as never,
-      BUILT_IN.find(plural)!,
-      BUILT_IN,
-    );
+  const summary = (plural: string, more: object) => {
+    const kind = BUILT_IN.find(plural)!;
+    const spec = { nodeName: 'n1', containers: [{ name: 'main' }] };
+    const metadata = { name: 'a', namespace: 'n' };
+    const object = { apiVersion: kind.apiVersion, kind: kind.kind, metadata, spec, ...more } as never;
+    return withOwnDiagnosis(mapItemOf(object, kind, BUILT_IN), object, 60_000);
+  };
   const condition = (type: string, status: string, more = {}) => ({
     conditions: [{ type, status, ...more }],
   });
   const waiting = (reason: string) => ({
-    containerStatuses: [{ restartCount: 0, state: { waiting: { reason } } }],
+    containerStatuses: [
+      {
+        name: 'main',
+        restartCount: 0,
+        state: { waiting: { reason } },
+        lastState: reason === 'CrashLoopBackOff' ? { terminated: { exitCode: 1 } } : {},
+      },
+    ],
   });
 
   test.each([
@@ -60,42 +68,23 @@ describe('a summary', () => {
     ['persistentvolumeclaims', { phase: 'Lost' }, 'bad', 'Lost'],
     ['services', condition('Quarantined', 'True'), 'bad', 'Quarantined'],
   ])('of %s with %j is %s', (plural, status, health, text) => {
-    expect(summary(plural, { status })).toMatchObject({ health, status: text });
+    const unplaced = JSON.stringify(status).includes('Unschedulable') && { spec: {} };
+    expect(summary(plural, { status, ...unplaced })).toMatchObject({ health, status: text });
   });
 
   test.each([
     ['natsconsumers', 'Paused'],
     ['natsstreams', 'DataLost'],
-  ])('of ready %s with the condition %s is a warning that gives its message', (plural, type) => {
+  ])('of ready %s with the condition %s is a problem that gives its message', (plural, type) => {
     const conditions = [
       { type: 'Ready', status: 'True' },
       { type, status: 'True', message: 'the cause' },
     ];
     expect(summary(plural, { status: { conditions } })).toMatchObject({
-      health: 'warn',
+      health: 'bad',
       reason: 'the cause',
     });
     expect(summary(plural, { status: condition('Ready', 'True') })).toMatchObject({ health: 'good' });
-  });
-
-  test.each([
-    [3, 59_000, 'warn', 'Restarted'],
-    [3, 60_000, 'good', 'Running'],
-    [0, 1_000, 'good', 'Running'],
-  ])('of a ready pod, after exit code %i and %i ms of running, is %s', (exitCode, nowMs, health, status) => {
-    const state = { running: { startedAt: new Date(0).toISOString() } };
-    const container = {
-      name: 'main',
-      ready: true,
-      restartCount: 1,
-      state,
-      lastState: { terminated: { exitCode } },
-    };
-    const pod = {
-      spec: { containers: [{ name: 'main' }] },
-      status: { phase: 'Running', ...condition('Ready', 'True'), containerStatuses: [container] },
-    };
-    expect(withRecentCrash(summary('pods', pod), pod as never, nowMs)).toMatchObject({ health, status });
   });
 
   test('accepts any status from a kind without a schema', () => {
@@ -117,7 +106,7 @@ describe('the map', () => {
     item('nodes._.n2'),
     item('ingresses.a.in', { uses: ['services.a.web'] }),
     item('services.a.web', { selector: labels }),
-    item('services.b.web', { selector: labels }),
+    item('services.b.web', { selector: labels, health: 'warn' }),
     item('deployments.a.web'),
     item('replicasets.a.old', { owner: 'deployments.a.web', health: 'idle' }),
     item('replicasets.a.new', { owner: 'deployments.a.web' }),
@@ -129,7 +118,7 @@ describe('the map', () => {
     }),
     item('persistentvolumeclaims.a.c', { uses: ['persistentvolumes._.v'] }),
     item('persistentvolumes._.v'),
-    item('pods.z.broken', { health: 'bad', node: 'n2', owner: 'jobs.z.forbidden' }),
+    item('pods.z.broken', { health: 'bad', cause: 'Evicted', node: 'n2', owner: 'jobs.z.forbidden' }),
   ];
   const keys = (all: readonly Item[]) => all.map(({ key }) => key);
 

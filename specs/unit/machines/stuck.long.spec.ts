@@ -1,5 +1,6 @@
 // The Stuck condition: what sets it, where it shows, and what clears it.
 import { assign, createMachine, fromPromise } from 'xstate';
+import { withOwnDiagnosis } from '../../../dashboard/model/diagnosis.ts';
 import { mapItemOf } from '../../../dashboard/model/summary.ts';
 import { defineKind, refuse, startCluster, withRetry } from '../../../index.ts';
 import { findProblem } from '../../../schemas/diagnosis/rules.ts';
@@ -148,7 +149,10 @@ test('the metric, the dashboard and why show a stuck actor', async () => {
   await cluster.advance('1s');
   const object = await actor.get();
   expect(await stuck()).toBe(1);
-  expect(mapItemOf(object, Thing.kind, BUILT_IN)).toMatchObject({ health: 'bad', status: 'Stuck' });
+  expect(withOwnDiagnosis(mapItemOf(object, Thing.kind, BUILT_IN), object)).toMatchObject({
+    health: 'bad',
+    status: 'Stuck',
+  });
   expect(findProblem(object, {} as never)).toMatchObject({
     reason: 'Stuck',
     message: expect.stringMatching(/^NotStorable: .*context.n is NaN.* at /),

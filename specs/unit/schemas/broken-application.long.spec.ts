@@ -4,10 +4,10 @@ import { type Cluster, startCluster } from 'troupe';
 import { stackOf } from '../../../actors/machines/effects/user-code.ts';
 import { toJson } from '../../../actors/machines/index.ts';
 import { messageOf } from '../../../actors/machines/record/stored-machine.ts';
-import { command } from '../../../cli/commands/why.ts';
 import { Feed } from '../../../dashboard/server/feed.ts';
 import { errorOf } from '../../../library/actors/handlers/errors.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { followMap, why as whyOf } from '../../support/diagnosis-agreement.ts';
 import { natsObject } from '../../support/jetstream-objects.ts';
 
 const object = (apiVersion: string, kind: string, name: string, more: object = {}): any => ({
@@ -101,6 +101,19 @@ const WAYS: readonly Way[] = [
     /limit of 64Mi/,
     inContainer({ image: 'hungry', resources: { limits: { memory: '64Mi' } } }),
   ],
+  ['crash-loop', 'deployment', /exited with code 2, after 2/, inContainer({ image: 'looping' })],
+  [
+    'restarted-oom',
+    'deployment',
+    /limit of 32Mi/,
+    inContainer({ image: 'hungry-once', resources: { limits: { memory: '32Mi' } } }),
+  ],
+  [
+    'no-volume',
+    'deployment',
+    /no persistent volumes available/,
+    mounting({ ephemeral: { volumeClaimTemplate: { spec: { ...claim, storageClassName: '' } } } }),
+  ],
   ['secret-key', 'deployment', /"password" not found/, inContainer({ env: [secretKey] })],
   ['secret-volume', 'deployment', /"certificate"/, mounting({ secret: { secretName: 'certificate' } })],
   ['config-map', 'deployment', /"settings"/, mounting({ configMap: { name: 'settings' } })],
@@ -164,6 +177,10 @@ const images = {
   absent: { exists: false },
   unstartable: { run: { startError: 'no such program' } },
   hungry: { run: { exitAfterMs: 100, isOutOfMemory: true } },
+  looping: { run: ({ attempt }: any) => ({ exitAfterMs: attempt < 2 ? 100 : 70_000, exitCode: 2 }) },
+  'hungry-once': {
+    run: ({ attempt }: any) => (attempt === 0 ? { exitAfterMs: 100, isOutOfMemory: true } : {}),
+  },
   broken: { run: { exitAfterMs: 100, exitCode: 3, log: ['starting', 'set \u001b[1mDB_PASSWORD'] } },
 };
 
@@ -173,12 +190,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-async function why(namespace: string, asked: string): Promise<string> {
-  let text = '';
-  const io = { stdout: { write: (part: string) => (text += part) } };
-  await command.run({ client: async () => cluster, namespace, io } as never, [`${asked}/web`], {});
-  return text;
-}
+const why = (namespace: string, asked: string) => whyOf(cluster, namespace, `${asked}/web`);
 
 function failedWait(namespace: string, asked: string): Promise<string> {
   const ref = cluster.resource(asked).ref(`${namespace}/web`);
@@ -225,6 +237,11 @@ describe('a broken application', () => {
     expect(problems.get(namespace) ?? '').toMatch(cause);
   });
 
+  test('the dashboard and why agree on every object', async () => {
+    await using page = followMap(cluster);
+    await page.agreed();
+  }, 120_000);
+
   test('a user who may not list Events or NetworkPolicies still gets the causes that statuses show', async () => {
     const list = cluster.list.bind(cluster);
     const refusal = jest.spyOn(cluster, 'list').mockImplementation(async (kind, options) => {
@@ -240,7 +257,7 @@ describe('a broken application', () => {
   test.each(['exit', 'init'])(
     '%s: the exit comes with its last lines, which no Event has',
     async (namespace) => {
-      const lines = /exited with code 3\. Its last lines:\n {2}\| starting\n {2}\| set \P{Cc}+DB_PASSWORD/u;
+      const lines = /exited with code 3\. Its last lines:\n {2}\| starting\n {2}\| set DB_PASSWORD/;
       expect(await why(namespace, 'deployment')).toMatch(lines);
       const { rollout } = cluster.resource('deployments').ref(`${namespace}/web`);
       await expect(rollout.untilComplete({ timeoutMs: 10 })).rejects.toMatchObject({
@@ -285,7 +302,8 @@ describe('the mended application', () => {
     expect(await failedWait(namespace, asked)).toBe('');
   });
 
-  test('the dashboard has no problem', async () => {
-    expect([...(await dashboardProblems())]).toEqual([]);
-  }, 60_000);
+  test('the dashboard has no problem, and agrees with why on every object', async () => {
+    await using page = followMap(cluster);
+    expect((await page.agreed()).problems).toEqual([]);
+  }, 120_000);
 });

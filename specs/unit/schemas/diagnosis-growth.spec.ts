@@ -1,4 +1,5 @@
 // A diagnosis reads each object a fixed number of times, however many others it examines.
+import { withDiagnosis } from '../../../dashboard/model/diagnosis.ts';
 import { applicationOf } from '../../../lab/check/application.ts';
 import { diagnose, indexObjects } from '../../../schemas/diagnosis/diagnose.ts';
 
@@ -58,6 +59,66 @@ test.each([true, false])('the causes of all workloads, Services and Ingresses, i
         expect(tops.filter((one) => diagnose(one, objects).length > 0)).toHaveLength(isReady ? 0 : 3 * count);
       },
     );
+  expect(reads(100)).toBeLessThan(1.2 * reads(10));
+});
+
+const troubled = (name: string): any[] => {
+  const object = (apiVersion: string, kind: string, rest: object, more = {}) => ({
+    apiVersion,
+    kind,
+    metadata: { namespace: 'default', name, uid: `${kind} ${name}`, ...more },
+    ...rest,
+  });
+  const containers = [{ name: 'main' }];
+  const state = { terminated: { exitCode: 1 } };
+  const owner = { apiVersion: 'batch/v1', kind: 'Job', name: 'all', uid: 'all', controller: true };
+  const unscheduled = { type: 'PodScheduled', status: 'False', reason: 'Unschedulable' };
+  return [
+    ...service(name, 1, true),
+    object('v1', 'Service', { spec: { selector: { typo: name } } }, { name: `${name}-typo` }),
+    object(
+      'v1',
+      'Pod',
+      { spec: { containers }, status: { conditions: [unscheduled] } },
+      { name: `${name}-large` },
+    ),
+    object(
+      'v1',
+      'Pod',
+      {
+        spec: { nodeName: 'n1', containers },
+        status: { phase: 'Failed', containerStatuses: [{ name: 'main', state }] },
+      },
+      { ownerReferences: [owner] },
+    ),
+    object('autoscaling/v2', 'HorizontalPodAutoscaler', {
+      spec: { scaleTargetRef: { kind: 'Deployment', name } },
+    }),
+    object('jetstream.troupe.dev/v1', 'NatsConsumer', { spec: { stream_name: name } }),
+    object('networking.k8s.io/v1', 'NetworkPolicy', {
+      spec: { policyTypes: ['Ingress'], podSelector: { matchLabels: { name } } },
+    }),
+  ];
+};
+
+test('the health of every object on the map', () => {
+  const job = {
+    apiVersion: 'batch/v1',
+    kind: 'Job',
+    metadata: { namespace: 'default', name: 'all', uid: 'all' },
+  };
+  const reads = (count: number) =>
+    readsOfEach([job, ...range(count).flatMap((index) => troubled(`s${index}x`))], (all) => {
+      const objects = indexObjects(all, undefined, 0);
+      const causes = all.map((one) => withDiagnosis({ key: '' } as never, one, objects).cause);
+      for (const cause of [
+        'SelectorMatchesNoPod',
+        'Unschedulable',
+        'ContainerExited',
+        'BlockedByNetworkPolicy',
+      ])
+        expect(causes.filter((one) => one === cause).length).toBeGreaterThanOrEqual(count);
+    });
   expect(reads(100)).toBeLessThan(1.2 * reads(10));
 });
 

@@ -7,6 +7,7 @@ import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 import type { ContainerStatus, PodStatus } from '../../../../schemas/pod/pod-status.ts';
 import { qosClassOf } from '../../../../schemas/pod/qos.ts';
 import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
+import { CPU_THROTTLED, THROTTLED } from '../../../../schemas/pod/throttled.ts';
 import { timestamp } from '../../../../schemas/time.ts';
 import type { State } from '../../../machines/index.ts';
 import type { ContainerContext } from '../container/run.ts';
@@ -33,6 +34,7 @@ export interface PodView {
   readonly resize?: readonly ResizeCondition[];
   /** Set if the pod has the readiness gate for NATS subscriptions. */
   readonly subscribed?: ConditionValue;
+  readonly throttling?: string;
   readonly startedAt: number;
   readonly hostIP: string;
   readonly now: number;
@@ -67,6 +69,9 @@ export function podStatusOf(view: PodView): PodStatus {
       ...podConditionsOf(view, phase, statuses, !isTerminating(view) && context.sandbox !== undefined),
       ...(isDisruption ? [disruptionCondition(view, failure.message ?? '')] : []),
       ...(view.resize ?? []).map((condition) => trueCondition(view, condition)),
+      ...(view.throttling && phase === 'Running'
+        ? [trueCondition(view, { type: THROTTLED, reason: CPU_THROTTLED, message: view.throttling })]
+        : []),
     ].map((condition) => Object.assign(condition, observed)),
     hostIP: view.hostIP,
     hostIPs: [{ ip: view.hostIP }],

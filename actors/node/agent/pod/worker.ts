@@ -68,6 +68,8 @@ export class PodWorker implements ContainerOwner, PodScope {
   hasRemovedContainers = false;
   /** The pod has terminated, and its sandbox and volumes are released. */
   isReleased = false;
+  /** While its CPU limit holds back a container: the message of that condition. */
+  throttling: string | undefined;
   private readonly units = new PodUnits(this);
   private readonly cell: Cell<PodContext>;
   /** Created for the first resize, since few pods have one. */
@@ -343,6 +345,7 @@ export class PodWorker implements ContainerOwner, PodScope {
       runSpecOf: (name) => this.unit(name)?.runSpec,
       resize: this.resizer?.conditions,
       subscribed: subscribedGateOf(this),
+      throttling: this.throttling,
       startedAt: checkpoint.startedAt,
       hostIP: node.hostIP,
       now,
