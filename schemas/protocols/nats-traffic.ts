@@ -18,6 +18,8 @@ export interface RequestCounts {
   readonly replies: number;
   /** Replies with the header `Nats-Service-Error` or `Nats-Service-Error-Code`. */
   readonly errors: number;
+  /** The errors with a code from 400 to 499. */
+  readonly callerErrors: number;
   readonly unanswered: number;
   /** From a request to its first reply. `buckets` are not cumulative: see {@link LATENCY_BOUNDS_MS}. */
   readonly latency: { readonly sumMs: number; readonly buckets: readonly number[] };
@@ -59,6 +61,8 @@ export type ConsumerTraffic = Counted<DeliveryCounts> & {
   readonly consumer: string;
   /** Whether a connection that is still open has pulled from the consumer, or has had a delivery from it. */
   readonly isOpen: boolean;
+  /** The usual time from a delivery to its ack, nak or term, from a sample of the recent ones. */
+  readonly ackMs?: number;
 };
 
 export interface TrafficRefusal {

@@ -13,12 +13,12 @@ interface Requests extends Partial<Omit<SubscriptionTraffic, 'latency' | 'recent
 
 /** All counts are recent. By default, each request has a reply. */
 export function subscription(subject: string, given: Requests = {}): SubscriptionTraffic {
-  const { requests = 0, errors = 0, unanswered = 0, latencyMs = 3, ...others } = given;
-  const replies = requests - unanswered;
+  const { requests = 0, errors = 0, callerErrors = 0, unanswered = 0, latencyMs = 3, ...rest } = given;
+  const { replies = requests - unanswered, ...others } = rest;
   const bucket = [...LATENCY_BOUNDS_MS, Infinity].findIndex((bound) => latencyMs <= bound);
   const buckets = [...LATENCY_BOUNDS_MS, Infinity].map((_, index) => (index === bucket ? replies : 0));
   const latency = { sumMs: replies * latencyMs, buckets };
-  const counts = { messages: requests, requests, replies, errors, unanswered, latency };
+  const counts = { messages: requests, requests, replies, errors, callerErrors, unanswered, latency };
   const unansweredInRow = replies === 0 ? unanswered : 0;
   return { subject, queue: 'q', isOpen: true, unansweredInRow, ...counts, recent: counts, ...others };
 }
@@ -38,7 +38,7 @@ export function podTraffic(given: Partial<PodTraffic> = {}): PodTraffic {
   const sums = (all: readonly object[], fields: string[]) =>
     Object.fromEntries(fields.map((field) => [field, sum(all, (one) => one[field])]));
   const countsOf = (served: readonly object[], consumed: readonly object[]): any => ({
-    ...sums(served, ['messages', 'requests', 'replies', 'errors', 'unanswered']),
+    ...sums(served, ['messages', 'requests', 'replies', 'errors', 'callerErrors', 'unanswered']),
     ...sums(consumed, ['deliveries', 'redeliveries', 'acks', 'naks', 'terms']),
     latency: {
       sumMs: sum(served, (one) => one.latency.sumMs),

@@ -140,6 +140,7 @@ export class PodRecord {
         stream,
         consumer,
         isOpen: links.size > 0,
+        ackMs: tally.ackTimer.usualMs,
         ...tally.read(deliveryCounts, now),
       })),
       refusals: [...this.refusals.values()].map(({ link, connects, ...refusal }) => ({

@@ -29,7 +29,7 @@ const costOf = (reply: string) => reply.length + ENTRY_BYTES;
 
 function countReply({ tally, sinceMs }: Waiting, outcome: Outcome, now: Moment): void {
   tally.addReply(now.monotonicMs - sinceMs, now);
-  if (outcome === 'callerError') tally.add(SLOT.errors, now);
+  if (outcome === 'callerError') for (const slot of [SLOT.errors, SLOT.callerErrors]) tally.add(slot, now);
   if (outcome === 'failure') tally.addFailure(SLOT.errors, now);
   else tally.succeed(now);
 }

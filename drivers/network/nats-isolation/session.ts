@@ -128,6 +128,7 @@ export class Session {
     if (!address || !grant.publish.test(subject)) return;
     const tally = this.record.consumerOf(address.stream, address.consumer, now);
     const word = message.body(ACK_BYTES).toString('latin1');
+    if (word !== '+WPI') tally.ackTimer.acknowledge(subject, now);
     if (word.startsWith('-NAK')) tally.addFailure(SLOT.naks, now);
     else if (word === '+WPI') tally.succeed(now);
     else if (word === '+TERM') tally.addFailure(SLOT.terms, now);
@@ -165,6 +166,7 @@ export class Session {
     if (!address) return;
     const tally = this.record.consumerOf(address.stream, address.consumer, this.now, this.link);
     tally.add(SLOT.deliveries, this.now);
+    tally.ackTimer.deliver(reply, this.now);
     if (address.deliveries > 1) tally.addFailure(SLOT.redeliveries, this.now);
   }
 

@@ -21,10 +21,13 @@ export const SLOT = {
   naks: 8,
   terms: 9,
   latencySum: 10,
+  callerErrors: 11,
 } as const;
-const FIRST_BUCKET = 11;
+const FIRST_BUCKET = 12;
 const SLOTS = FIRST_BUCKET + LATENCY_BOUNDS_MS.length + 1;
 const MARK_EVERY_MS = RECENT_MS / 6;
+/** Deliveries within this time are one batch. */
+const BATCH_MS = 20;
 
 /** The time of the chunk that is being read: since the epoch for readers, and monotonic for durations. */
 export interface Moment {
@@ -34,7 +37,31 @@ export interface Moment {
 
 export const moment = (): Moment => ({ epochMs: Date.now(), monotonicMs: performance.now() });
 
+/** Times one delivery of a consumer at a time, so that a message costs no memory. */
+export class AckTimer {
+  /** A moving average. */
+  usualMs: number | undefined;
+  private timed: { readonly subject: string; readonly sinceMs: number } | undefined;
+
+  /** Of a batch, it times the last delivery, which waits for the others. */
+  deliver(subject: string, { monotonicMs }: Moment): void {
+    const ageMs = monotonicMs - (this.timed?.sinceMs ?? -Infinity);
+    if (ageMs <= BATCH_MS) this.timed = { subject, sinceMs: this.timed!.sinceMs };
+    else if (ageMs > Math.max(RECENT_MS, 4 * (this.usualMs ?? 0)))
+      this.timed = { subject, sinceMs: monotonicMs };
+  }
+
+  acknowledge(subject: string, { monotonicMs }: Moment): void {
+    if (this.timed?.subject !== subject) return;
+    const tookMs = monotonicMs - this.timed.sinceMs;
+    this.usualMs = 0.8 * (this.usualMs ?? tookMs) + 0.2 * tookMs;
+    this.timed = undefined;
+  }
+}
+
 export class Tally {
+  /** Only for a consumer. */
+  readonly ackTimer = new AckTimer();
   /** How long a request may wait for its reply. */
   patienceMs = UNANSWERED_MS;
   private readonly counts: number[] = new Array(SLOTS).fill(0);
@@ -105,6 +132,7 @@ export function requestCounts(counts: readonly number[]): RequestCounts {
     requests: counts[SLOT.requests]!,
     replies: counts[SLOT.replies]!,
     errors: counts[SLOT.errors]!,
+    callerErrors: counts[SLOT.callerErrors]!,
     unanswered: counts[SLOT.unanswered]!,
     latency: { sumMs: counts[SLOT.latencySum]!, buckets: counts.slice(FIRST_BUCKET) },
   };

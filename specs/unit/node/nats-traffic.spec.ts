@@ -82,7 +82,23 @@ test.each([
   receive(request('_INBOX.x'));
   send(`HPUB _INBOX.x ${headers.length} ${headers.length}\r\n${headers}\r\n`);
   const times = { succeededAt: undefined, failedAt: undefined, [time]: Date.now() };
-  expect(record.read().subscriptions).toMatchObject([{ errors: 1, ...times }]);
+  const callerErrors = Number(time === 'succeededAt');
+  expect(record.read().subscriptions).toMatchObject([{ errors: 1, callerErrors, ...times }]);
+});
+
+test('times the last delivery of a batch until its ack, and gives up on one that has none', () => {
+  const { record, send, receive } = connectionOf();
+  const ack = (sequence: number) => `$JS.ACK.ORDERS.work.1.${sequence}.${sequence}.1700000000000000000.0`;
+  const ackMs = () => record.read().consumers[0]!.ackMs;
+  receive(request(ack(1)));
+  advance(61_000);
+  expect(ackMs()).toBeUndefined();
+  receive(request(ack(2)) + request(ack(3)));
+  for (const sequence of [2, 3]) {
+    advance(500);
+    send(publish(ack(sequence)));
+  }
+  expect(ackMs()).toBeCloseTo(1_000);
 });
 
 test('a late reply counts, and gives further requests of that subscription twice its time', () => {
