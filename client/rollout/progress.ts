@@ -1,6 +1,9 @@
 // Pure functions that describe the progress of a rollout, with kubectl's messages.
+
+import { findCondition } from '../../schemas/conditions.ts';
 import { skippedText, upgradeProgressOf, upgradeText } from '../../schemas/custom/upgrade.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { TRIAL_CONDITION } from '../../schemas/trial-annotation.ts';
 import type { DaemonSet } from '../../schemas/workload/daemon-set.ts';
 import type { Deployment } from '../../schemas/workload/deployment.ts';
 import type { StatefulSet } from '../../schemas/workload/stateful-set.ts';
@@ -47,9 +50,13 @@ function deploymentProgress(
     text: `Waiting for deployment "${metadata.name}" rollout to finish: ${why}...`,
     isDone: false,
   });
+  const trial = findCondition(status.conditions, TRIAL_CONDITION);
+  if (trial?.status === 'Unknown') return waiting(trial.message ?? 'the release is on trial');
   if ((metadata.generation ?? 1) > (status.observedGeneration ?? 0)) {
     return { text: 'Waiting for deployment spec update to be observed...', isDone: false };
   }
+  if (trial?.status === 'False')
+    throw new RolloutError(`the release of deployment "${metadata.name}" was rejected: ${trial.message}`);
   if (status.conditions?.some(({ reason }) => reason === 'ProgressDeadlineExceeded')) {
     throw new RolloutError(`deployment "${metadata.name}" exceeded its progress deadline`);
   }
@@ -58,7 +65,8 @@ function deploymentProgress(
   if (updated < wanted) return waiting(`${updated} out of ${wanted} new replicas have been updated`);
   if (replicas > updated) return waiting(`${replicas - updated} old replicas are pending termination`);
   if (available < updated) return waiting(`${available} of ${updated} updated replicas are available`);
-  return { text: `deployment "${metadata.name}" successfully rolled out`, isDone: true };
+  const note = trial?.reason === 'NoTraffic' ? ' (its trial had no NATS traffic)' : '';
+  return { text: `deployment "${metadata.name}" successfully rolled out${note}`, isDone: true };
 }
 
 const ONLY_ROLLING = 'rollout status is only available for RollingUpdate strategy type';

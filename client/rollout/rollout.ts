@@ -30,7 +30,7 @@ export class Rollout<T extends Workload> {
 
   /**
    * Resolves when all replicas are updated and available. Errors: `TIMEOUT`; `INVALID` after the progress deadline,
-   * or with the OnDelete strategy.
+   * for a rejected release, or with the OnDelete strategy.
    */
   untilComplete(options: UntilOptions = {}): Promise<T> {
     const isComplete = (object: T): boolean => rolloutProgress(object, 0).isDone;

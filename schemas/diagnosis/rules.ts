@@ -40,6 +40,7 @@ import {
 } from './requests.ts';
 import { workProblem } from './running.ts';
 import { autoscalerRule, jetStreamRule, scalingProblem } from './scaling.ts';
+import { trialProblem } from './trial.ts';
 
 /** The kinds in which the children of a custom resource are sought. */
 const CHILD_KINDS = ['Deployment', 'StatefulSet', 'DaemonSet', 'Job', 'Pod', 'PersistentVolumeClaim'];
@@ -100,7 +101,8 @@ const deployment: Rule<Kinds['deployments']> = (object, objects) => {
   )
     return failure('Paused', 'it creates no pods until it is resumed', 'spec.paused');
   const updated = spec?.paused ? undefined : (status?.updatedReplicas ?? 0);
-  return workload(object, { desired: spec?.replicas, ready: status?.readyReplicas, updated }, objects);
+  const counts = { desired: spec?.replicas, ready: status?.readyReplicas, updated };
+  return trialProblem(object, objects) ?? workload(object, counts, objects);
 };
 
 const statefulSet: Rule<Kinds['statefulsets']> = (set, objects) => {

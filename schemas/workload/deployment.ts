@@ -19,6 +19,7 @@ import {
   replicatedDefaults,
   replicatedStatus,
 } from './pod-template.ts';
+import { checkTrial } from './trial.ts';
 
 const DEFAULT_PERCENT = '25%';
 
@@ -127,7 +128,8 @@ function setDeploymentDefaults(deployment: Deployment): Deployment {
   return deployment;
 }
 
-function checkDeployment({ spec = {} as DeploymentSpec }: Deployment, findings: Findings): void {
+function checkDeployment(deployment: Deployment, findings: Findings): void {
+  const { spec = {} as DeploymentSpec } = deployment;
   checkReplicated(spec, findings);
   const { revisionHistoryLimit, progressDeadlineSeconds, minReadySeconds = 0 } = spec;
   for (const [field, value] of Object.entries({ revisionHistoryLimit, progressDeadlineSeconds })) {
@@ -138,6 +140,8 @@ function checkDeployment({ spec = {} as DeploymentSpec }: Deployment, findings: 
     findings.invalid('spec.progressDeadlineSeconds', progressDeadlineSeconds, detail);
   }
   checkStrategy(spec, findings);
+  const { type, rollingUpdate: { maxSurge = DEFAULT_PERCENT } = {} } = spec.strategy ?? {};
+  checkTrial(deployment, type !== 'Recreate' && Number.parseInt(String(maxSurge), 10) !== 0, findings);
 }
 
 function checkStrategy({ strategy: { type, rollingUpdate } = {} }: DeploymentSpec, findings: Findings): void {

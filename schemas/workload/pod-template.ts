@@ -1,5 +1,6 @@
 // The pod template and selector that workloads share, with Kubernetes' defaults and validation for workloads whose pods
 // run indefinitely.
+
 import type * as t from 'io-ts';
 import { describeChanges } from '../changes.ts';
 import { Findings } from '../findings.ts';
@@ -14,6 +15,7 @@ import { type LabelSelector, labelSelector } from '../references.ts';
 import { int32, int64 } from '../scalars.ts';
 import { checkLabelSelector, matches, selectorOf } from '../selector.ts';
 import { struct } from '../shape.ts';
+import { checkNoTrial } from '../trial-annotation.ts';
 
 export const podTemplate = meta(
   struct(
@@ -109,6 +111,7 @@ function checkLongRunning(
 export function checkTemplate({ metadata = {}, spec }: PodTemplate, path: string, findings: Findings): void {
   checkLabels(metadata.labels, `${path}.labels`, findings);
   checkAnnotations(metadata.annotations, `${path}.annotations`, findings);
+  checkNoTrial(metadata, `${path}.metadata`, findings);
   const own = new Findings();
   checkPod({ apiVersion: 'v1', kind: 'Pod', metadata: { ...metadata, name: '' }, spec } as Pod, own);
   findings.include(path, own);

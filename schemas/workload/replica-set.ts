@@ -9,6 +9,7 @@ import { meta } from '../meta.ts';
 import { type KubeObject, objectOf } from '../object.ts';
 import { choice, int32, text, time } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
+import { checkNoTrial } from '../trial-annotation.ts';
 import {
   checkReplicated,
   checkSelectorUnchanged,
@@ -17,6 +18,7 @@ import {
   replicatedDefaults,
   replicatedStatus,
 } from './pod-template.ts';
+import { REVISION } from './well-known-keys.ts';
 
 const replicaSetSpec = struct('ReplicaSetSpec', { template: podTemplate }, replicated);
 
@@ -59,6 +61,9 @@ export const replicaSetKind: Kind<'replicasets', ReplicaSet> = {
     replicatedDefaults(set.spec!);
     return set;
   },
-  rules: ({ spec }: ReplicaSet, findings) => checkReplicated(spec!, findings),
+  rules: ({ metadata, spec }: ReplicaSet, findings) => {
+    checkReplicated(spec!, findings);
+    if (metadata.annotations?.[REVISION] === undefined) checkNoTrial(metadata, 'metadata', findings);
+  },
   updateRules: checkSelectorUnchanged,
 };

@@ -6,7 +6,7 @@ import { assign, createMachine } from 'xstate';
 import { connect, defineKind, hostKinds, startCluster } from '../../index.ts';
 import { until } from '../support/real-cluster.ts';
 import { JETSTREAM, userNats } from '../support/user-nats.ts';
-import { deployment } from '../support/workloads.ts';
+import { deployment, template } from '../support/workloads.ts';
 
 /** Its source text also runs in the last release. */
 const TALLY = ({ assign, createMachine, defineKind }: any) =>
@@ -79,3 +79,30 @@ test('actors and workloads continue at each step of a rolling update and of its 
   await host[Symbol.asyncDispose]().then(work);
   await service[Symbol.asyncDispose]().then(work);
 }, 600_000);
+
+test('a host of the last release takes over a rejected release and one on trial, and rolls them out', async () => {
+  await using server = await userNats(JETSTREAM);
+  const nats = { servers: server.url };
+  const images = { crashing: { run: { exitAfterMs: 200, exitCode: 1 } } };
+  await using host = await startCluster({ nats, nodes: 1, images });
+  await using api = await connect(nats);
+  const releases = { rejected: 'crashing', tried: 'nginx:2' };
+  const ref = (name: string) => api.resource('deployments').ref(name);
+  const trialOf = ({ status }: any) =>
+    status.conditions?.find(({ type }: any) => type === 'TrialPassed')?.status;
+  for (const [name, image] of Object.entries(releases)) {
+    await api.create({ ...deployment(2), metadata: { name, annotations: { 'troupe.dev/trial': '1h' } } });
+    await ref(name).rollout.untilComplete();
+    await api.patch('deploy', name, { spec: { template: template(image) } });
+  }
+  await ref('rejected').until((one) => trialOf(one) === 'False');
+  await ref('tried').until((one) => trialOf(one) === 'Unknown');
+
+  await host[Symbol.asyncDispose]();
+  await using _old = await ofLastRelease('startCluster', { nats, nodes: 1 });
+  for (const name of Object.keys(releases)) {
+    await api.scale('deploy', name, 3);
+    const rolled = await ref(name).until(({ status }) => status?.updatedReplicas === 3, { withinMs: 90_000 });
+    expect(trialOf(rolled)).toBeUndefined();
+  }
+}, 240_000);

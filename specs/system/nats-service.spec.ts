@@ -20,7 +20,7 @@ jest.setTimeout(240_000);
 const GUIDE = readFileSync('docs/guides/nats-service.md', 'utf8');
 const blocks = (language: string) =>
   [...GUIDE.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'gms'))].map(([, text]) => text!);
-const [IMPORT, RUN, SEE, ROLL_OUT, CRASH, SCALE, CLEAN_UP, ...OTHERS] = blocks('sh');
+const [IMPORT, RUN, SEE, ROLL_OUT, CRASH, REJECT, SCALE, CLEAN_UP, ...OTHERS] = blocks('sh');
 
 let cluster: RealCluster;
 let directory: string;
@@ -194,6 +194,15 @@ describe('with the same identity', () => {
     expect(await until('the pod replies', async () => /in-c/.exec(await ask())?.[0], 60_000)).toBe('in-c');
     await shell('troupe delete pod in-c');
   });
+});
+
+test('a release that replies only with errors is rejected, and the old pods keep serving', async () => {
+  let output = '';
+  const script = REJECT!.replace('status deployment/prices', '$& 2>&1');
+  expect(await repliesDuring(async () => (output = await shell(script)))).toEqual(['', 'tea costs 4 euros']);
+  const general = (text: string) => text.replaceAll(/prices-\w+-\w+|\d+/g, 'N');
+  for (const line of blocks('text')[1]!.trim().split('\n')) expect(general(output)).toContain(general(line));
+  await shell('troupe rollout status deployment/prices');
 });
 
 test('the first request starts a pod, and the manifests can be applied again', async () => {

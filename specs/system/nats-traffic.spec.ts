@@ -1,17 +1,15 @@
 // The work of real pods in NATS, as `top`, `why`, a failed wait, the metrics port and the dashboard show it.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { connect, credsAuthenticator, type NatsConnection } from '@nats-io/transport-node';
 import { statePaths } from '../../daemon/state/state-directory.ts';
-import { digestOf } from '../../lab/registry/image.ts';
-import { tarOfDirectory, tarOfFiles } from '../../lab/registry/tar.ts';
 import { launchBrowser, openPage } from '../support/browser.ts';
-import { addProgram } from '../support/image-programs.ts';
 import { natsObject, stateOf } from '../support/jetstream-objects.ts';
+import { importMoody, MOODY_IMAGE } from '../support/moody-image.ts';
 import { bindingOf, grantOf, roleOf, rule } from '../support/rbac.ts';
 import {
   MAIN,
@@ -24,8 +22,6 @@ import { metric } from '../support/telemetry.ts';
 
 jest.setTimeout(180_000);
 
-const IMAGE = 'localhost/moody:v1';
-
 let cluster: RealCluster;
 let directory: string;
 let caller: NatsConnection;
@@ -34,28 +30,6 @@ async function troupe(...args: string[]): Promise<string> {
   const { code, stdout, stderr } = await cluster.troupe(...args);
   if (code !== 0) throw new Error(stderr);
   return stdout;
-}
-
-async function importImage(): Promise<void> {
-  const root = join(directory, 'root');
-  addProgram(root, 'node', process.execPath);
-  for (const name of ['@nats-io', 'tweetnacl'])
-    cpSync(join('node_modules', name), join(root, 'node_modules', name), { recursive: true });
-  cpSync('specs/support/nats-programs/moody.mjs', join(root, 'moody.mjs'));
-  const layer = await tarOfDirectory(root);
-  const config = {
-    architecture: 'amd64',
-    os: 'linux',
-    rootfs: { type: 'layers', diff_ids: [digestOf(layer)] },
-  };
-  const manifest = [{ Config: 'config.json', RepoTags: [IMAGE], Layers: ['layer.tar'] }];
-  const archive = await tarOfFiles([
-    { name: 'layer.tar', body: layer },
-    { name: 'config.json', body: Buffer.from(JSON.stringify(config)) },
-    { name: 'manifest.json', body: Buffer.from(JSON.stringify(manifest)) },
-  ]);
-  writeFileSync(join(directory, 'image.tar'), archive);
-  await troupe('image', 'import', join(directory, 'image.tar'));
 }
 
 /** A Deployment of one pod with the readiness gate. */
@@ -68,7 +42,9 @@ function deploy(name: string, grant: Record<string, string>, ...args: string[]) 
     serviceAccountName: name,
     readinessGates: [{ conditionType: 'nats.troupe.dev/subscribed' }],
     volumes: [{ name: 'moods', hostPath: { path: join(directory, 'moods') } }],
-    containers: [{ name, image: IMAGE, command, volumeMounts: [{ name: 'moods', mountPath: '/moods' }] }],
+    containers: [
+      { name, image: MOODY_IMAGE, command, volumeMounts: [{ name: 'moods', mountPath: '/moods' }] },
+    ],
   };
   const labels = { app: name };
   return cluster.client.apply([
@@ -103,7 +79,7 @@ beforeAll(async () => {
   directory = mkdtempSync('/tmp/troupe-traffic-');
   mkdirSync(join(directory, 'moods'));
   cluster = await startRealCluster({ runtime: 'containerd' });
-  await importImage();
+  await importMoody(cluster, directory);
   const flags = ['--publish', 'prices.>,rates.>,orders.>', '--nats', join(directory, 'caller')];
   const context = JSON.parse(
     readFileSync((await troupe('credential', 'create', 'caller', ...flags)).trim(), 'utf8'),

@@ -26,7 +26,7 @@ interface CallOptions {
 /** The open connections of each host. They are closed when its view stops. */
 const pools = new WeakMap<View, ConnectionPool>();
 
-const isSimulatedNode = summarize(({ record }: ViewEntry<Node>) => {
+export const isSimulatedNode = summarize(({ record }: ViewEntry<Node>) => {
   const { status } = record.object;
   return String(status?.nodeInfo?.containerRuntimeVersion).startsWith('simulated:');
 });

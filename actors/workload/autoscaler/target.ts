@@ -1,14 +1,16 @@
 // Finds an autoscaler's target and its pods in the view.
-import { keyOf } from '../../../messaging/identity.ts';
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { HorizontalPodAutoscaler } from '../../../schemas/autoscaler/spec.ts';
 import { groupOf, type Kind } from '../../../schemas/kind.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { matches, parseSelector } from '../../../schemas/selector.ts';
+import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
 import { entriesIn } from '../../admission/namespaced.ts';
 import { type SourceHost, scaleOf, summarize } from '../../resources/index.ts';
 import type { View, ViewEntry } from '../../runtime/index.ts';
+import { isHeldBack, type TrialContext } from '../deployment/trial/trial.ts';
 
 type Host = Pick<SourceHost, 'view' | 'registry'>;
 
@@ -38,6 +40,15 @@ export function findTarget(host: Host, autoscaler: HorizontalPodAutoscaler, name
     replicas: spec!.replicas,
     selector: status!.selector,
   };
+}
+
+/** The pod template that scaling up would start: that of the old release, while a Deployment holds back the new one. */
+export function servingTemplate(view: View, id: ActorId): PodTemplate | undefined {
+  const { object, actor } = view.get(keyOf(id))!.record;
+  const trial = id.plural === 'deployments' ? (actor.context as TrialContext).trial : undefined;
+  const stable = isHeldBack(trial) && trial.stable;
+  const set = stable ? view.get(keyOf({ ...id, plural: 'replicasets', name: stable })) : undefined;
+  return ((set?.record.object ?? object).spec as { template?: PodTemplate } | undefined)?.template;
 }
 
 export function selects(selector: string): (entry: ViewEntry) => boolean {

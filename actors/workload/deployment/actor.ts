@@ -1,5 +1,6 @@
 // Defines the Deployment kind from its machine, events, effects and status.
 
+import { TRIAL_CONDITION } from '../../../schemas/trial-annotation.ts';
 import { deploymentKind } from '../../../schemas/workload/deployment.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import { defineKind } from '../../resources/index.ts';
@@ -8,7 +9,7 @@ import { configurationWatches, restartOnChange, restartPods } from '../restart-o
 import { deploymentEffects } from './effects.ts';
 import { DeploymentMessage } from './events.ts';
 import { deploymentMachine } from './machine.ts';
-import { adoption, observeSets, setSummary } from './observe.ts';
+import { adoption, autoscalers, observeSets, setSummary } from './observe.ts';
 import { deploymentStatus } from './status.ts';
 
 export const Deployment = defineKind({
@@ -16,11 +17,11 @@ export const Deployment = defineKind({
   machine: deploymentMachine,
   events: DeploymentMessage,
   owns: [{ kind: replicaSetKind, summary: setSummary }],
-  watches: [...configurationWatches, adoption.orphans],
+  watches: [...configurationWatches, adoption.orphans, autoscalers],
   observe: observeSets,
   firstVersion: 3,
   effects: { ...deploymentEffects, restartPods },
   status: deploymentStatus,
-  statusOwnership: { ownConditions: ['Available', 'Progressing', 'ReplicaFailure'] },
+  statusOwnership: { ownConditions: ['Available', 'Progressing', 'ReplicaFailure', TRIAL_CONDITION] },
   admission: [limitReplicas(), restartOnChange],
 });

@@ -1,11 +1,13 @@
 // Computes a Deployment's conditions with Kubernetes' reasons: whether enough pods are available, and whether its
 // rollout is progressing. Pure.
 import { findCondition } from '../../../schemas/conditions.ts';
+import { TRIAL_CONDITION } from '../../../schemas/trial-annotation.ts';
 import type { DeploymentSpec } from '../../../schemas/workload/deployment.ts';
 import { rolloutBounds } from './sizes.ts';
+import { isHeldBack, type Trial } from './trial/trial.ts';
 
 export interface Condition {
-  readonly type: 'Available' | 'Progressing' | 'ReplicaFailure';
+  readonly type: 'Available' | 'Progressing' | 'ReplicaFailure' | typeof TRIAL_CONDITION;
   readonly status: 'True' | 'False' | 'Unknown';
   readonly reason: string;
   readonly message: string;
@@ -47,6 +49,7 @@ export interface ConditionInputs {
   readonly failure: string | undefined;
   /** Why the ReplicaSet for the current template cannot be created. */
   readonly refusal?: string;
+  readonly trial?: Trial;
   readonly at: number;
 }
 
@@ -59,7 +62,8 @@ const NO_DEADLINE_SECONDS = 2 ** 31 - 1;
 
 export function deploymentConditions(before: readonly Condition[], rollout: ConditionInputs): Condition[] {
   const previous = (type: Condition['type']) => before.find((condition) => condition.type === type);
-  const { failure, at } = rollout;
+  const { failure, trial, at } = rollout;
+  const lastTrial = previous(TRIAL_CONDITION);
   const failed = failure !== undefined && {
     type: 'ReplicaFailure' as const,
     status: 'True' as const,
@@ -68,13 +72,16 @@ export function deploymentConditions(before: readonly Condition[], rollout: Cond
   };
   const all = [
     availableCondition(previous('Available'), rollout),
-    progressingCondition(previous('Progressing'), rollout),
+    isHeldBack(trial) || (lastTrial && lastTrial.status !== 'True')
+      ? trialProgress(previous('Progressing'), rollout)
+      : progressingCondition(previous('Progressing'), rollout),
     failed && mergeCondition(previous('ReplicaFailure'), failed, at),
+    trial && mergeCondition(lastTrial, trialCondition(trial), at),
   ];
   return all.filter((condition) => condition !== undefined && condition !== false);
 }
 
-/** Returns the progress deadline, or undefined if the rollout is complete, paused or already reported as failed. */
+/** Returns the progress deadline, or undefined if the rollout is complete, paused, on trial or has failed. */
 export function progressDeadlineAt(
   conditions: readonly Condition[],
   spec: DeploymentSpec,
@@ -83,6 +90,7 @@ export function progressDeadlineAt(
   if (
     !condition ||
     spec.paused ||
+    findCondition(conditions, TRIAL_CONDITION, 'Unknown') ||
     [AVAILABLE, PROGRESS_DEADLINE_EXCEEDED, PAUSED, CREATE_ERROR].includes(condition.reason)
   )
     return undefined;
@@ -102,6 +110,50 @@ function availableCondition(
     message: `Deployment ${isEnough ? 'has' : 'does not have'} minimum availability.`,
   };
   return mergeCondition(previous, next, at);
+}
+
+function trialCondition({ verdict, run, judgesWork }: Trial): Omit<Condition, 'changedAt' | 'updatedAt'> {
+  const type = TRIAL_CONDITION;
+  if (verdict)
+    return {
+      type,
+      status: verdict.isPassed ? 'True' : 'False',
+      reason: verdict.reason,
+      message: verdict.message,
+    };
+  if (!run)
+    return {
+      type,
+      status: 'Unknown',
+      reason: PAUSED,
+      message: 'the trial starts when the Deployment is resumed',
+    };
+  const task = judgesWork ? 'is compared with the old pods' : 'must start and stay ready';
+  const message = `one pod of the new release ${task}`;
+  return { type, status: 'Unknown', reason: 'TrialRunning', message };
+}
+
+/** The condition Progressing during a trial, after a rejection, and in the step that ends either. */
+function trialProgress(previous: Condition | undefined, rollout: ConditionInputs): Condition | undefined {
+  const { trial, spec, refusal, at } = rollout;
+  const progressing = (status: Condition['status'], reason: string, message: string, isUpdate = false) =>
+    mergeCondition(previous, { type: 'Progressing', status, reason, message }, at, isUpdate);
+  // The deadline starts again, and the rejection of another template no longer counts.
+  if (!isHeldBack(trial))
+    return progressingCondition(
+      progressing('True', 'ReplicaSetUpdated', 'Deployment is progressing.', true),
+      rollout,
+    );
+  // kubectl, Helm and Argo CD take only this reason for a failed rollout.
+  if (trial.verdict)
+    return progressing(
+      'False',
+      PROGRESS_DEADLINE_EXCEEDED,
+      `The release was rejected: ${trial.verdict.message}`,
+    );
+  if (spec.paused) return progressing('Unknown', PAUSED, 'Deployment is paused');
+  if (refusal !== undefined) return progressing('False', CREATE_ERROR, refusal);
+  return progressing('True', 'ReplicaSetUpdated', 'The release is on trial.');
 }
 
 function progressingCondition(

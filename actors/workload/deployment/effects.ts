@@ -13,6 +13,7 @@ import { tryCreate } from '../create.ts';
 import { CREATE_ERROR } from './conditions.ts';
 import type { DeploymentContext, ScaleRequest } from './plan.ts';
 import { buildReplicaSet, canonicalTemplate, replicaAnnotations } from './template.ts';
+import { readTrial, stopRejected } from './trial/effects.ts';
 
 /** Errors that a retry or the next reconcile resolves. */
 const TRANSIENT_ERRORS = [
@@ -116,4 +117,4 @@ const deleteSets: PerformEffect<Deployment> = async (
   return undefined;
 };
 
-export const deploymentEffects = { createSet: createSet, scaleSets: scaleSets, deleteSets: deleteSets };
+export const deploymentEffects = { createSet, scaleSets, deleteSets, readTrial, stopRejected };

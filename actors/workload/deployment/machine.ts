@@ -1,5 +1,5 @@
 // State machine of a Deployment. It creates the ReplicaSet for the current template, scales each ReplicaSet, and
-// deletes those beyond the revision history limit.
+// deletes those beyond the revision history limit. During a trial it is `progressing`, and after a rejection `stalled`.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { findCondition } from '../../../schemas/conditions.ts';
@@ -12,6 +12,7 @@ import { pendingWrites } from '../pending-writes.ts';
 import { addedEntries } from '../pods.ts';
 import { rolloutComplete } from '../rollout.ts';
 import {
+  type Condition,
   deploymentConditions,
   PROGRESS_DEADLINE_EXCEEDED,
   progressDeadlineAt,
@@ -19,6 +20,19 @@ import {
 } from './conditions.ts';
 import type { DeploymentEvent } from './events.ts';
 import { type DeploymentContext, needsDeploymentUpdate, planRollout } from './plan.ts';
+import type { ReadTrial } from './trial/effects.ts';
+import { isHeldBack, isRejected, type Trial } from './trial/trial.ts';
+import { isNextReading, READING_INTERVAL_MS, withReading } from './trial/verdict.ts';
+
+/** The fields that a plan omits to clear them. */
+const UNPLANNED = {
+  setToCreate: undefined,
+  newest: undefined,
+  refusal: undefined,
+  trial: undefined,
+  accepted: undefined,
+  discarded: undefined,
+};
 
 function hasPendingWrites({ setToCreate, scaleRequests, setsToDelete }: DeploymentContext): boolean {
   return !!setToCreate || Object.keys(scaleRequests).length + Object.keys(setsToDelete).length > 0;
@@ -28,10 +42,10 @@ function isPastDeadline({ conditions }: DeploymentContext): boolean {
   return conditions.some(({ reason }) => reason === PROGRESS_DEADLINE_EXCEEDED);
 }
 
-function isRolledOut({ object, totals, generation }: DeploymentContext): boolean {
+function isRolledOut({ object, totals, generation, trial }: DeploymentContext): boolean {
   const { replicas = 1 } = object.spec!;
   const isComplete = [totals.replicas, totals.updated, totals.available].every((count) => count === replicas);
-  return isComplete && generation === object.metadata.generation;
+  return isComplete && generation === object.metadata.generation && !isHeldBack(trial);
 }
 
 const states = derivedStates<DeploymentContext>()([
@@ -52,6 +66,47 @@ function isBeingCreated({ object, setToCreate }: DeploymentContext, name: string
   return `${object.metadata.name}-${setToCreate?.hash}` === name;
 }
 
+const failureOf = ({ conditions }: DeploymentContext) => findCondition(conditions, 'ReplicaFailure')?.message;
+
+/** The conditions when time has passed or the trial has ended, and no ReplicaSet has changed. */
+function conditionsAt(context: DeploymentContext, at: number): Condition[] {
+  const { object, conditions, totals, newest, refusal, trial } = context;
+  return deploymentConditions(conditions, {
+    spec: object.spec!,
+    set: newest,
+    isCreated: false,
+    previousTotals: totals,
+    totals,
+    failure: failureOf(context),
+    refusal: refusal?.message,
+    trial,
+    at,
+  });
+}
+
+/** The effect that a trial needs now: its next reading, or the end of a rejected pod. */
+function trialEffect({ trial, newest: set, totals }: DeploymentContext, at: number) {
+  if (isRejected(trial) && set !== undefined && totals.terminating > 0)
+    return { type: 'stopRejected', params: { set } } as const;
+  // The last reading is in the future if the clock was set back.
+  if (!trial?.run || Math.abs(at - trial.run.readAt) < READING_INTERVAL_MS) return undefined;
+  const { template, judgesWork, run } = trial;
+  const params = { template, startedAt: run.startedAt, number: run.readings, set, judgesWork };
+  return { type: 'readTrial', params } as const;
+}
+
+/** The Event and the fact of a verdict that the step has reached. */
+function verdictEffects(before: Trial | undefined, after: Trial | undefined, replicaSet: string | undefined) {
+  if (!after?.verdict || after.verdict === before?.verdict) return [];
+  const { isPassed, reason, message } = after.verdict;
+  if (isPassed)
+    return [{ type: 'note', params: { type: 'Normal', reason: 'TrialPassed', message } }] as const;
+  return [
+    { type: 'note', params: { type: 'Warning', reason: 'ReleaseRejected', message } },
+    { type: 'announce', params: { fact: 'rejected', replicaSet, reason, message } },
+  ] as const;
+}
+
 export const deploymentMachine = setup({
   types: machineTypes<DeploymentContext, DeploymentEvent>(),
   actions: {
@@ -68,19 +123,9 @@ export const deploymentMachine = setup({
         at,
       );
     }),
-    checkProgress: assign(({ context: { object, conditions, totals, newest, refusal }, event }) => {
-      const failure = findCondition(conditions, 'ReplicaFailure')?.message;
-      const inputs = {
-        set: newest,
-        isCreated: false,
-        previousTotals: totals,
-        totals,
-        failure,
-        refusal: refusal?.message,
-        at: event.at,
-      };
-      return { conditions: deploymentConditions(conditions, { spec: object.spec!, ...inputs }) };
-    }),
+    readTrial: effect<ReadTrial>(),
+    stopRejected: effect<{ set: string }>(),
+    checkProgress: assign(({ context, event }) => ({ conditions: conditionsAt(context, event.at) })),
   },
   guards: states.guards,
 }).createMachine({
@@ -98,20 +143,40 @@ export const deploymentMachine = setup({
   }),
   initial: 'progressing',
   on: {
-    'deployment.seen': {
-      guard: ({ context, event }) => needsDeploymentUpdate(context, event, event.at),
+    'deployment.seen': [
+      {
+        guard: ({ context, event }) => needsDeploymentUpdate(context, event, event.at),
+        actions: enqueueActions(({ context, event, enqueue }) => {
+          const { context: after, scaleRequests } = planRollout(context, event, event.at);
+          enqueue.assign({ ...UNPLANNED, ...after });
+          enqueue('setProgressDeadline');
+          const { setToCreate } = after;
+          const sets = addedEntries(context.setsToDelete, after.setsToDelete);
+          const added = writes.added(context, {
+            createSet: !!setToCreate && !sameJson(setToCreate, context.setToCreate) && { setToCreate },
+            scaleSets: Object.keys(scaleRequests).length > 0 && { scaleRequests },
+            deleteSets: Object.keys(sets).length > 0 && { sets },
+          });
+          for (const write of added) enqueue(write);
+          for (const one of verdictEffects(context.trial, after.trial, after.newest)) enqueue(one);
+        }),
+      },
+      {
+        guard: ({ context, event }) => trialEffect(context, event.at) !== undefined,
+        actions: enqueueActions(({ context, event, enqueue }) => enqueue(trialEffect(context, event.at)!)),
+      },
+    ],
+    'deployment.tried': {
+      guard: ({ context, event }) =>
+        isNextReading(context.trial, event) && context.generation === context.object.metadata.generation,
       actions: enqueueActions(({ context, event, enqueue }) => {
-        const { context: after, scaleRequests } = planRollout(context, event, event.at);
-        enqueue.assign({ setToCreate: undefined, newest: undefined, refusal: undefined, ...after });
+        const failure = context.refusal?.message ?? failureOf(context);
+        const trial = withReading(context.trial!, context.object, event, failure);
+        enqueue.assign({ trial });
+        if (!trial.verdict) return;
+        enqueue('checkProgress');
         enqueue('setProgressDeadline');
-        const { setToCreate } = after;
-        const sets = addedEntries(context.setsToDelete, after.setsToDelete);
-        const added = writes.added(context, {
-          createSet: !!setToCreate && !sameJson(setToCreate, context.setToCreate) && { setToCreate },
-          scaleSets: Object.keys(scaleRequests).length > 0 && { scaleRequests },
-          deleteSets: Object.keys(sets).length > 0 && { sets },
-        });
-        for (const write of added) enqueue(write);
+        for (const one of verdictEffects(context.trial, trial, context.newest)) enqueue(one);
       }),
     },
     'deployment.overdue': { actions: ['checkProgress', 'setProgressDeadline'] },

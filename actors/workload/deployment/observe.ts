@@ -1,5 +1,9 @@
 // Summarises the ReplicaSets of a Deployment for its machine.
 
+import { hashOf } from '../../../messaging/identity.ts';
+import { autoscalerKind } from '../../../schemas/autoscaler/kind.ts';
+import type { HorizontalPodAutoscaler } from '../../../schemas/autoscaler/spec.ts';
+import { groupOf } from '../../../schemas/kind.ts';
 import { type ReplicaSet, replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import {
   DESIRED_REPLICAS_ANNOTATION,
@@ -7,6 +11,7 @@ import {
   REVISION,
   userAnnotationsOf,
 } from '../../../schemas/workload/well-known-keys.ts';
+import { entriesIn } from '../../admission/namespaced.ts';
 import { type DependentsOutdated, type ObserveScope, summarize } from '../../resources/index.ts';
 import type { ViewEntry } from '../../runtime/index.ts';
 import { type Adoptable, Adoption } from '../adoption.ts';
@@ -17,6 +22,8 @@ import type { DeploymentObserved, ObservedReplicaSet } from './events.ts';
 import type { DeploymentContext } from './plan.ts';
 import { compareRevisions, parseRevision } from './revision.ts';
 import { canonicalTemplate } from './template.ts';
+import { isHeldBack, isRejected } from './trial/trial.ts';
+import { READING_INTERVAL_MS } from './trial/verdict.ts';
 
 interface ReplicaSetSummary extends Adoptable {
   readonly observed: Omit<ObservedReplicaSet, 'isNew' | 'isSynced' | 'appliedSequence'>;
@@ -29,10 +36,24 @@ interface ReplicaSetSummary extends Adoptable {
 export const setSummary = summarize(summarizeReplicaSet);
 export const adoption = new Adoption(replicaSetKind, setSummary);
 
+/** The name of the Deployment that the autoscaler may scale to zero. */
+function zeroTargetOf({ spec }: HorizontalPodAutoscaler): string[] {
+  const { apiVersion = '', kind, name } = spec!.scaleTargetRef;
+  return spec!.minReplicas === 0 && kind === 'Deployment' && groupOf({ apiVersion }) === 'apps' ? [name] : [];
+}
+
+const zeroTarget = summarize(({ record }: ViewEntry<HorizontalPodAutoscaler>) => zeroTargetOf(record.object));
+export const autoscalers = { kind: autoscalerKind, summary: zeroTarget, actors: zeroTargetOf };
+
 export function observeSets(
   scope: ObserveScope<DeploymentContext>,
 ): DeploymentObserved | DependentsOutdated | ConfigurationChanged | undefined {
   requeueAfter(scope.context.refusal, scope);
+  const { trial, totals } = scope.context;
+  if (trial?.run) {
+    const leftMs = READING_INTERVAL_MS - Math.abs(scope.nowMs - trial.run.readAt);
+    scope.requeueIn(leftMs > 0 ? leftMs : READING_INTERVAL_MS);
+  } else if (isRejected(trial) && totals.terminating > 0) scope.requeueIn(READING_INTERVAL_MS);
   const owned = scope.owned(replicaSetKind);
   return (
     adoption.observe(scope, owned) ??
@@ -42,7 +63,7 @@ export function observeSets(
 }
 
 function toObservedEvent(
-  { context: { object }, view }: ObserveScope<DeploymentContext>,
+  { context: { object, trial }, view, self }: ObserveScope<DeploymentContext>,
   all: readonly ReplicaSetSummary[],
 ): DeploymentObserved | undefined {
   const { metadata, spec } = object;
@@ -69,7 +90,21 @@ function toObservedEvent(
       inherited.every(([name, value]) => set.annotations[name] === value),
     appliedSequence: set.lastScaleRequest?.deploymentUid === uid ? set.lastScaleRequest.sequence : 0,
   }));
-  return { type: 'deployment.seen', uid, generation, revision: view.revision, sets };
+  const scalesToZero =
+    (spec!.replicas === 0 || isHeldBack(trial)) &&
+    entriesIn(view, 'horizontalpodautoscalers', self.namespace).some(
+      (one) => zeroTarget(one)[0] === self.name,
+    );
+  const { revision } = view;
+  return {
+    type: 'deployment.seen',
+    uid,
+    generation,
+    revision,
+    template: hashOf(template),
+    scalesToZero,
+    sets,
+  };
 }
 
 function summarizeReplicaSet({ record }: ViewEntry<ReplicaSet>): ReplicaSetSummary {
@@ -83,6 +118,7 @@ function summarizeReplicaSet({ record }: ViewEntry<ReplicaSet>): ReplicaSetSumma
   const [desired, maxReplicas] = [numberIn(DESIRED_REPLICAS_ANNOTATION), numberIn(MAX_REPLICAS_ANNOTATION)];
   const { replicas: specReplicas = 1, template, minReadySeconds = 0 } = spec!;
   const { replicas, ready, available, terminating } = counts;
+  const text = canonicalTemplate(template);
   return {
     labels,
     isInactive: metadata.deletionTimestamp !== undefined,
@@ -90,6 +126,7 @@ function summarizeReplicaSet({ record }: ViewEntry<ReplicaSet>): ReplicaSetSumma
       name,
       uid,
       createdAt: Date.parse(creationTimestamp) || 0,
+      template: hashOf(text),
       revision: parseRevision(annotations[REVISION]),
       specReplicas,
       maxPods: Math.max(specReplicas, replicas + podsToCreate.length),
@@ -102,7 +139,7 @@ function summarizeReplicaSet({ record }: ViewEntry<ReplicaSet>): ReplicaSetSumma
       ...(failure && { failure: failure.message }),
     },
     lastScaleRequest,
-    template: canonicalTemplate(template),
+    template: text,
     annotations,
     minReadySeconds,
   };

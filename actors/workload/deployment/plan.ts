@@ -6,15 +6,15 @@
 // smallest. sizes.ts assumes the worst case of both.
 
 import { sameJson } from '../../../schemas/json.ts';
-import type { Deployment } from '../../../schemas/workload/deployment.ts';
 import { REVISION } from '../../../schemas/workload/well-known-keys.ts';
 import { type CreateBackoff, retryAt } from '../back-off.ts';
-import type { RolloutContext } from '../rollout.ts';
 import { type Condition, deploymentConditions, type ReplicaTotals } from './conditions.ts';
 import type { DeploymentObserved, ObservedReplicaSet } from './events.ts';
 import { compareRevisions, newestRevision, type Revision } from './revision.ts';
-import { nextReplicaSetSizes, type ReplicaSetSize, rolloutBounds } from './sizes.ts';
+import { isEmpty, nextReplicaSetSizes, type ReplicaSetSize, rolloutBounds } from './sizes.ts';
 import { podTemplateHash } from './template.ts';
+import { trialSizes } from './trial/sizes.ts';
+import { isHeldBack, planTrial, type TrialContext, type TrialPlan } from './trial/trial.ts';
 
 export interface ScaleRequest {
   readonly uid: string;
@@ -32,8 +32,7 @@ export interface ScaleRequest {
   readonly maxReplicas: number;
 }
 
-export interface DeploymentContext extends RolloutContext {
-  readonly object: Deployment;
+export interface DeploymentContext extends TrialContext {
   /** Sequence number of the latest scale request. */
   readonly lastSequence: number;
   /** By ReplicaSet name: scale requests that are not yet known to be applied. */
@@ -72,7 +71,12 @@ export function planRollout(
   const newSet = sets.find(({ isNew }) => isNew);
   const oldRevisions = sets.filter((set) => set !== newSet).map((set) => set.revision);
   const revision = newestRevision(newSet?.revision ?? 0, oldRevisions);
-  const { scaleRequests, lastSequence } = planScaleRequests(before, sets, revision);
+  const tried = planTrial(before, observed, at);
+  const { trial, discarded = [] } = tried;
+  const sizes = isHeldBack(trial)
+    ? trialSizes(sets, spec!, trial, discarded)
+    : nextReplicaSetSizes(sets, spec!);
+  const { scaleRequests, lastSequence } = planScaleRequests(before, sets, sizes, revision);
   const hasNewRequest = ({ name }: ObservedReplicaSet) => Object.hasOwn(scaleRequests, name);
   const totals = sumReplicas(sets);
   // A changed spec may be accepted, so it is tried immediately.
@@ -85,6 +89,7 @@ export function planRollout(
     totals,
     failure: newSet?.failure ?? sets.find(({ failure }) => failure !== undefined)?.failure,
     refusal: refusal?.message,
+    trial,
     at,
   };
   const pending = sets.filter(
@@ -97,11 +102,13 @@ export function planRollout(
   const setToCreate = !newSet &&
     mayCreate &&
     !isBackingOff && { hash: podTemplateHash(spec!.template, attempt), revision };
-  const { setToCreate: _setToCreate, newest: _former, refusal: _refused, ...rest } = before;
+  const { setToCreate: _setToCreate, newest: _former, refusal: _refused, ...others } = before;
+  const { trial: _trial, accepted: _accepted, discarded: _discarded, ...rest } = others;
   const annotations = { ...metadata.annotations, [REVISION]: String(revision) };
   const hasRevision = newSet === undefined || metadata.annotations?.[REVISION] === annotations[REVISION];
   const context: DeploymentContext = {
     ...rest,
+    ...tried,
     ...(!hasRevision && { object: { ...before.object, metadata: { ...metadata, annotations } } }),
     lastSequence,
     scaleRequests: {
@@ -111,7 +118,10 @@ export function planRollout(
     ...(setToCreate && { setToCreate }),
     ...(refusal && { refusal }),
     ...(newSet && { newest: newSet.name }),
-    setsToDelete: setsBeyondHistoryLimit(sets, before),
+    setsToDelete: {
+      ...(!isHeldBack(trial) && setsBeyondHistoryLimit(sets, before, tried)),
+      ...(newSet?.revision === revision && discardedSets(sets, tried)),
+    },
     totals,
     conditions: deploymentConditions(before.conditions, rollout),
     viewRevision: observed.revision,
@@ -119,8 +129,6 @@ export function planRollout(
   };
   return { context, scaleRequests };
 }
-
-const isEmpty = ({ maxPods, terminating }: ReplicaSetSize) => maxPods + terminating === 0;
 
 function isApplied(
   { uid, appliedSequence }: Pick<ObservedReplicaSet, 'uid' | 'appliedSequence'>,
@@ -151,10 +159,10 @@ function sizeBounds(
 function planScaleRequests(
   { object, scaleRequests: before, lastSequence }: DeploymentContext,
   sets: readonly (ObservedReplicaSet & ReplicaSetSize)[],
+  sizes: ReadonlyMap<string, number>,
   revision: Revision,
 ): { scaleRequests: Record<string, ScaleRequest>; lastSequence: number } {
   const { spec } = object;
-  const sizes = nextReplicaSetSizes(sets, spec!);
   const { replicas: desired, surge } = rolloutBounds(spec!);
   const scaleRequests: Record<string, ScaleRequest> = {};
   let next = lastSequence;
@@ -197,15 +205,25 @@ function sumReplicas(sets: readonly (ObservedReplicaSet & ReplicaSetSize)[]): Re
 function setsBeyondHistoryLimit(
   sets: readonly (ObservedReplicaSet & ReplicaSetSize)[],
   { object }: DeploymentContext,
+  { discarded = [] }: TrialPlan,
 ): Record<string, string> {
   const { replicas = 1, revisionHistoryLimit: kept = 10 } = object.spec!;
   const newSet = sets.find(({ isNew }) => isNew);
   if (!newSet || newSet.replicas !== replicas || newSet.available < replicas) return {};
-  const old = sets.filter((set) => set !== newSet && set.specReplicas === 0 && isEmpty(set));
+  const old = sets.filter((set) => set !== newSet && isEmpty(set) && !discarded.includes(set.template));
   const excess = old
     .sort((left, right) => compareRevisions(left.revision, right.revision))
     .slice(0, Math.max(0, old.length - kept));
   return Object.fromEntries(excess.map(({ name, uid }) => [name, uid]));
+}
+
+/** A template that never passed its trial leaves the history, so that `rollout undo` finds one that did. */
+function discardedSets(
+  sets: readonly (ObservedReplicaSet & ReplicaSetSize)[],
+  { discarded = [] }: TrialPlan,
+): Record<string, string> {
+  const empty = sets.filter((set) => discarded.includes(set.template) && isEmpty(set));
+  return Object.fromEntries(empty.map(({ name, uid }) => [name, uid]));
 }
 
 /** True when the observation is current for this Deployment's UID and generation, and changes its context. */

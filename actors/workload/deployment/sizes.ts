@@ -47,6 +47,8 @@ export function rolloutBounds({ replicas = 1, strategy = {} }: Spec): RolloutBou
   };
 }
 
+export const isEmpty = ({ maxPods, terminating }: ReplicaSetSize) => maxPods + terminating === 0;
+
 const sum = (sets: readonly ReplicaSetSize[], of: (set: ReplicaSetSize) => number) =>
   sets.reduce((total, set) => total + of(set), 0);
 const byAge = (left: ReplicaSetSize, right: ReplicaSetSize) =>
@@ -65,7 +67,7 @@ export function nextReplicaSetSizes(sets: readonly ReplicaSetSize[], spec: Spec)
   } else if (spec.strategy?.type === 'Recreate') {
     const old = sets.filter((set) => set !== newSet);
     for (const { name } of old) sizes.set(name, 0);
-    const areOldPodsGone = old.every(({ maxPods, terminating }) => maxPods + terminating === 0);
+    const areOldPodsGone = old.every(isEmpty);
     if (newSet)
       sizes.set(
         newSet.name,

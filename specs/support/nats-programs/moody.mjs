@@ -1,5 +1,5 @@
-// A pod's program that serves a subject or pulls from a consumer. A file says whether it should `fail` its work, or
-// `close` its connection. Arguments: the file, then `serve SUBJECT` or `pull STREAM CONSUMER`.
+// A pod's program that serves a subject or pulls from a consumer. A file says whether it should `fail` its work, `hang`
+// and ignore SIGTERM, or `close` its connection. Arguments: the file, then `serve SUBJECT` or `pull STREAM CONSUMER`.
 import { existsSync, readFileSync } from 'node:fs';
 import { jetstream } from '@nats-io/jetstream';
 import { connect, credsAuthenticator, headers } from '@nats-io/transport-node';
@@ -13,16 +13,19 @@ const nats = await connect({
   maxReconnectAttempts: -1,
 });
 setInterval(() => mood() === 'close' && nats.close(), 200);
-process.on('SIGTERM', () => process.exit());
+process.on('SIGTERM', () => mood() === 'hang' || process.exit());
 
 if (role === 'serve') {
   const failed = headers();
   failed.set('Nats-Service-Error', 'the database is down');
   nats.subscribe(words[0], {
     queue: 'q',
-    callback: (error, request) => error || request.respond('', mood() === 'fail' ? { headers: failed } : {}),
+    callback: (error, request) =>
+      error || mood() === 'hang' || request.respond('', mood() === 'fail' ? { headers: failed } : {}),
   });
 } else {
   const consumer = await jetstream(nats).consumers.get(...words);
-  await consumer.consume({ callback: (message) => (mood() === 'fail' ? message.nak(200) : message.ack()) });
+  await consumer.consume({
+    callback: (message) => mood() === 'hang' || (mood() === 'fail' ? message.nak(200) : message.ack()),
+  });
 }

@@ -8,12 +8,11 @@ import {
 } from '../../../../schemas/autoscaler/micro-service.ts';
 import type { HorizontalPodAutoscaler } from '../../../../schemas/autoscaler/spec.ts';
 import { isTerminalPhase } from '../../../../schemas/pod/phase.ts';
-import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 import { serviceAccountNameOf } from '../../../access/service-account/automount.ts';
 import type { SourceHost } from '../../../resources/index.ts';
 import type { ViewEntry } from '../../../runtime/index.ts';
 import type { HostTotal } from '../held-limits.ts';
-import { findTarget, selectedPods, selects, targetKind } from '../target.ts';
+import { findTarget, selectedPods, selects, servingTemplate, targetKind } from '../target.ts';
 import { Holder, type Target } from './holder.ts';
 
 const AUTOSCALERS = 'horizontalpodautoscalers';
@@ -136,8 +135,8 @@ export class MicroHolders {
     service: MicroService,
     namespace: string,
   ): Target {
-    const { object, replicas = 0, selector } = findTarget(this.host, autoscaler, namespace);
-    const template = (object.spec as { template?: { spec?: PodSpec } } | undefined)?.template?.spec;
+    const { id, replicas = 0, selector } = findTarget(this.host, autoscaler, namespace);
+    const template = servingTemplate(this.host.view, id)?.spec;
     if (!selector || !template)
       throw new Error('the target needs a selector and a pod template in spec.template');
     this.checkAccount(service, namespace, serviceAccountNameOf(template));
