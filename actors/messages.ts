@@ -178,6 +178,16 @@ export const API_MESSAGES: readonly MessageRow[] = [
     '`{ images, remove }`, with the full names of images',
     'a [stream](#streams): up `archive`',
   ),
+  {
+    ...row(
+      'images',
+      'The operations `import`, `remove` and `list` of `troupe image`, which a host of `troupe up` serves. ' +
+        'The form of the bodies and reports is internal.',
+      'the images or their names',
+      'a [stream](#streams): up `blobs`; down `reports`',
+    ),
+    subject: 'troupe.<cluster>.api.images.<operation>._._',
+  },
   row(
     'evict',
     'Evicts a pod, unless that would violate its disruption budget.',
@@ -323,7 +333,7 @@ export const NODE_MESSAGES: readonly MessageRow[] = [
   {
     subject: toNode('import'),
     from: 'NATS API',
-    about: 'Import an image archive, or remove imported images.',
+    about: 'Import an image archive, or find or remove imported images.',
     body: ImportRequest,
     answer: 'a [stream](#streams)',
   },

@@ -35,7 +35,7 @@ export async function imageImport(): Promise<Figure[]> {
     return totalCpuSeconds(directory) - before;
   };
   try {
-    await writeArchive(archive);
+    await writeArchive(archive, 'large:1', [await layerOf('data', scaled(IMAGE_BYTES))]);
     await troupe(['up', '--detach', '--runtime', 'containerd', '--directory', directory]);
     await withTroupe();
     const own: number[] = [];
@@ -62,16 +62,22 @@ function totalCpuSeconds(directory: string): number {
     .reduce((sum, pid) => sum + orElse(0, () => (isOwn(pid) ? cpuSeconds(pid, true) : 0)), 0);
 }
 
-/** As `docker save` writes it. The data is as compressible as programs are: to about a half. */
-async function writeArchive(file: string): Promise<void> {
-  const body = Buffer.from(randomBytes(Math.ceil(scaled(IMAGE_BYTES) / 2)).toString('hex'));
-  const layer = await tarOfFiles([{ name: 'data', body }]);
-  const rootfs = { type: 'layers', diff_ids: [digestOf(layer)] };
+/** The data is as compressible as programs are: to about a half. */
+export function layerOf(name: string, bytes: number): Promise<Buffer> {
+  return tarOfFiles([{ name, body: Buffer.from(randomBytes(Math.ceil(bytes / 2)).toString('hex')) }]);
+}
+
+/** As `docker save` writes it. */
+export async function writeArchive(file: string, image: string, tars: readonly Buffer[]): Promise<void> {
+  const layers = tars.map((body, at) => ({ name: `${at}/layer.tar`, body }));
+  const rootfs = { type: 'layers', diff_ids: tars.map(digestOf) };
   const json = (name: string, value: object) => ({ name, body: Buffer.from(JSON.stringify(value)) });
   const files = [
-    { name: 'layer.tar', body: layer },
+    ...layers,
     json('config.json', { os: 'linux', architecture: computerArchitecture(), rootfs }),
-    json('manifest.json', [{ Config: 'config.json', RepoTags: ['large:1'], Layers: ['layer.tar'] }]),
+    json('manifest.json', [
+      { Config: 'config.json', RepoTags: [image], Layers: layers.map(({ name }) => name) },
+    ]),
   ];
   await writeFile(file, await tarOfFiles(files));
 }

@@ -11,6 +11,7 @@ import { type Figure, formatFigure } from './figures.ts';
 import { goodput } from './goodput.ts';
 import { idleActors } from './idle-actors.ts';
 import { imageImport } from './image-import.ts';
+import { imageRelease } from './image-release.ts';
 import { labStart } from './lab-start.ts';
 import { microFromZero } from './micro-from-zero.ts';
 import { natsProxy } from './nats-proxy.ts';
@@ -53,6 +54,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   'copy-files': copyFiles,
   'copy-memory': copyMemory,
   'image-import': imageImport,
+  'image-release': imageRelease,
   'idle-actors': idleActors,
   bulk,
   ageing: () => ageing(1),

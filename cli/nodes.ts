@@ -27,7 +27,7 @@ export async function selectNodes(
   return Promise.all(names.map(async (name) => await client.get('nodes', parseNodeName(name))));
 }
 
-function parseNodeName(word: string): string {
+export function parseNodeName(word: string): string {
   const [kind, name, ...more] = word.split('/');
   if (name === undefined) return word;
   if (more.length > 0 || kindNamed(kind!).plural !== 'nodes') {

@@ -1,5 +1,5 @@
-// Opens the streams of the NATS API: logs, exec, attach, portforward and import. A request is retried only if it
-// certainly was not delivered, because a command must not run twice.
+// Opens the streams of the NATS API: logs, exec, attach, portforward, import and images. A request is retried
+// only if it certainly was not delivered, because a command must not run twice.
 
 import { encode } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
@@ -44,7 +44,7 @@ export async function openApiStream(
       headers,
       incoming: down,
       outgoing: up,
-      peer: id.plural === 'nodes' ? 'the node' : 'the node of the pod',
+      peer: verb === 'images' ? 'the host' : id.plural === 'nodes' ? 'the node' : 'the node of the pod',
       limits,
       signal,
     });

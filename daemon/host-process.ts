@@ -20,7 +20,7 @@ import { auditSettings, openAuditLog } from './audit/open.ts';
 import { type ConnectedWorld, connectWithContext } from './connect.ts';
 import { loadContext } from './context.ts';
 import type { OpenGateway } from './gateway/open.ts';
-import { ImageDelivery } from './image-delivery.ts';
+import { serveImages } from './images/service.ts';
 import { keepCredentialRenewed } from './join/renewal.ts';
 import { applicationLinks } from './signing/application-links.ts';
 import { startSigningHandlers } from './signing/signing-handlers.ts';
@@ -113,7 +113,7 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
       // Renewal sleeps for hours, and would otherwise keep a failed process alive.
       signal: AbortSignal.any([signal, stopping.signal]),
     });
-    void new ImageDelivery(host.kernel).run();
+    serveImages(host.kernel);
     await logDurabilityWarnings(world);
     trace.log('info', 'host is ready', { name, cluster: context.cluster, shards: host.kernel.shardCount });
     // The gateway and its dependencies load only now, so that the host's actors start first.

@@ -57,8 +57,8 @@ export class DashboardClient extends Client {
     const stream = isStream(archive) ? startReading(archive as AsyncIterable<Uint8Array>) : undefined;
     try {
       const { importImage } = await import('../client/images/import.ts');
-      // Only the hosts of `troupe up` deliver a kept archive to later nodes, and a Cluster has hosts of its own.
-      return await importImage(this, stream ?? archive, options, 'hosts' in this ? undefined : {});
+      // Only the hosts of `troupe up` keep images for later nodes, and a Cluster has hosts of its own.
+      return await importImage(this, stream ?? archive, options, !('hosts' in this));
     } finally {
       stream?.close();
     }

@@ -60,8 +60,8 @@ export const SUBJECTS = {
     about: 'With `--fact-retention`: committed facts, in the stream `troupe_<cluster>_facts`.',
   },
   images: {
-    form: 'troupe.<cluster>.images.<archive>.<part>',
-    about: 'The archives of `troupe image import`, in the stream `troupe_<cluster>_images`.',
+    form: 'troupe.<cluster>.images.<id>.<part>',
+    about: 'The images and layers of `troupe image import`, in the stream `troupe_<cluster>_images`.',
   },
   audit: {
     form: 'troupe.<cluster>.audit',

@@ -113,7 +113,7 @@ export function subjectsOf(cluster: string) {
     facts: (filter = '>') => `${root}.fact.${filter === '>' ? '>' : `${filter}.>`}`,
     storedFact: (key: string, fact: string) => `${root}.stored.${key}.${fact}`,
     storedFacts: (filter = '>') => `${root}.stored.${filter === '>' ? '>' : `${filter}.>`}`,
-    image: (archive: string, part: string) => `${root}.images.${archive}.${part}`,
+    image: (id: string, part: string) => `${root}.images.${id}.${part}`,
     beat: (nodeName: string) => `${root}.beat.${toToken(nodeName)}`,
     beats: `${root}.beat.*`,
     hostBeat: (host: string) => `${root}.beat.host.${toToken(host)}`,

@@ -9,6 +9,7 @@ import { parseUserSubject } from '../../messaging/user-subjects.ts';
 import type { Attributes } from '../../schemas/access/attributes.ts';
 import { isAdministrator } from '../../schemas/access/user.ts';
 import { DISCOVERY } from '../../schemas/discovery.ts';
+import { IMAGES_VERB } from '../../schemas/protocols/images.ts';
 import { tenantOf } from '../flow-control/flow-control.ts';
 import {
   apiOptionsOf,
@@ -22,6 +23,7 @@ import { authorize, waitForCurrentView } from './authorizer.ts';
 import { ensureDefaultRoles } from './bootstrap.ts';
 import { activeCredential, requestScopeOf, userOf } from './credentials.ts';
 import { classify } from './flow-control.ts';
+import { IMPORT_RULE } from './image-names.ts';
 import { permissionsFor } from './nats-verbs.ts';
 import { checkMayNameCaller } from './service-grant.ts';
 
@@ -67,6 +69,8 @@ export async function authorizedRequest(
   const headers: Record<string, string> = { [HEADER.user]: userHeader(user), [HEADER.from]: USER_SENDER };
   let attributes: Attributes = { verb, path: '/apis' };
   if (plural === DISCOVERY && verb === 'get') await authorize(host, user, attributes);
+  // The host that serves this request authorizes the names in it.
+  else if (verb === IMAGES_VERB) attributes = { ...IMPORT_RULE, verb: plural };
   else {
     if (!servedKind(host.registry, plural)) await waitForCurrentView(host);
     const kind = servedKind(host.registry, plural);

@@ -1,14 +1,13 @@
-// `troupe image import`: sends an image archive to nodes over NATS, so that their pods need no registry.
-// The cluster keeps it for the nodes that join later. `troupe image remove` removes such images.
-import { importArchive } from '../../client/images/import.ts';
-import type { LaterNodes } from '../../client/images/keep.ts';
+// `troupe image import`: sends the images of an archive to nodes over NATS, so that their pods need no registry.
+// The cluster keeps them for the nodes that lack them later. `list` shows such images, and `remove` removes them.
+import { droppedText, importArchive } from '../../client/images/import.ts';
 import { tagProblem } from '../../client/images/names.ts';
-import type { Node } from '../../schemas/node.ts';
 import { type CommandDefinition, collectRepeated } from '../command.ts';
 import { CopyProgress } from '../copy/progress.ts';
 import { UsageError } from '../errors.ts';
+import { listImages } from '../images/list.ts';
 import { parseImageNames, removeFromNodes } from '../images/remove.ts';
-import { selectNodes } from '../nodes.ts';
+import { parseNodeName } from '../nodes.ts';
 import type { Session } from '../session.ts';
 
 interface ImageFlags {
@@ -25,6 +24,9 @@ Examples:
   # Send an archive whose image has no name to the nodes of one site
   troupe image import app.tar --tag app:v1 -l site=shop1
 
+  # Show the images that the cluster keeps, and the workloads that name them
+  troupe image list
+
   # Remove imported images from all nodes
   troupe image remove app:v1 app:v2`;
 
@@ -32,7 +34,7 @@ export const command: CommandDefinition<ImageFlags> = {
   takesDirectory: true,
   declare: (on) =>
     on
-      .argument('<action>', 'import or remove')
+      .argument('<action>', 'import, list or remove')
       .argument(
         '[file|image...]',
         'an OCI or Docker archive, plain or with gzip, or - for standard input; for remove, image names',
@@ -43,49 +45,46 @@ export const command: CommandDefinition<ImageFlags> = {
       .addHelpText('after', EXAMPLES),
   async run(session, [action, ...operands], flags) {
     const { tag } = flags;
+    if (action === 'list') {
+      if (operands.length > 0 || [tag, flags.node, flags.selector].some((flag) => flag !== undefined))
+        throw new UsageError('list takes no names, and none of --node, --selector and --tag', 'image');
+      return listImages(session);
+    }
     if (action === 'remove') {
       if (tag !== undefined) throw new UsageError('--tag applies only to import', 'image');
-      const names = parseImageNames(operands);
-      return removeFromNodes(session, names, await chosenNodes(session, action, flags), laterNodes(flags));
+      return removeFromNodes(session, { names: parseImageNames(operands), ...chosenNodes(flags) });
     }
     if (action !== 'import')
-      throw new UsageError(`unknown action "${action}": use import or remove`, 'image', { verb: action });
+      throw new UsageError(`unknown action "${action}": use import, list or remove`, 'image', {
+        verb: action,
+      });
     const [file] = operands;
     if (file === undefined) throw new UsageError('import needs a file, or - for standard input', 'image');
     if (operands.length > 1) throw new UsageError('import takes one file', 'image');
     const problem = tagProblem(tag);
     if (problem) throw new UsageError(`invalid --tag: ${problem}`, 'image');
-    return importFile(session, file, await chosenNodes(session, action, flags), flags);
+    return importFile(session, file, flags);
   },
 };
 
-/** Undefined if the nodes are named, so that the command does not apply to those that join later. */
-function laterNodes({ node = [], selector }: ImageFlags): LaterNodes | undefined {
-  return node.length === 0 ? { selector } : undefined;
-}
-
-async function chosenNodes(session: Session, action: string, { node = [], selector }: ImageFlags) {
+function chosenNodes({ node = [], selector }: ImageFlags): { selector?: string; nodes?: string[] } {
+  // An unset shell variable must not select every node.
   if (selector === '') throw new UsageError('--selector is empty', 'image');
-  const all = node.length === 0 && selector === undefined;
-  const nodes = await selectNodes(await session.client(), `image ${action}`, [...new Set(node)], {
-    selector,
-    all,
-  });
-  if (nodes.length === 0)
-    throw new UsageError(all ? 'the cluster has no nodes' : 'no node matches the selector');
-  return nodes;
+  if (node.length === 0) return { selector };
+  if (selector !== undefined) throw new UsageError('cannot specify both a node name and a --selector option');
+  return { nodes: [...new Set(node.map(parseNodeName))] };
 }
 
 /** Resolves to the exit code. */
-async function importFile(
-  session: Session,
-  file: string,
-  nodes: readonly Node[],
-  flags: ImageFlags,
-): Promise<number> {
+async function importFile(session: Session, file: string, flags: ImageFlags): Promise<number> {
+  const chosen = chosenNodes(flags);
   const { signal, stdin } = session.io;
   if (file === '-' && stdin.isTty) throw new UsageError('standard input is a terminal', 'image');
   const progress = new CopyProgress(session);
+  const warn = (message: string) => {
+    progress.end();
+    session.warn(`Warning: ${message}`);
+  };
   let exitCode = 0;
   try {
     await importArchive(file === '-' ? stdin.read(signal) : file, {
@@ -93,21 +92,17 @@ async function importFile(
       signal,
       source: file === '-' ? 'standard input' : file,
       tag: flags.tag,
-      nodes,
-      later: laterNodes(flags),
+      ...chosen,
+      isKept: !chosen.nodes,
       onBytes: (count) => progress.add(count),
-      warn(message) {
+      warn,
+      onDropped: (names) => warn(droppedText(names)),
+      onNode(node, outcome) {
         progress.end();
-        session.warn(`Warning: ${message}`);
-      },
-      onImported(node, images) {
-        progress.end();
-        for (const image of images) session.print(`node/${node} imported ${image}`);
-      },
-      onFailed(node, { message }) {
-        progress.end();
-        exitCode = 1;
-        session.warn(`error: node/${node}: ${message}`);
+        if (outcome instanceof Error) {
+          exitCode = 1;
+          session.warn(`error: node/${node}: ${outcome.message}`);
+        } else for (const image of outcome) session.print(`node/${node} imported ${image}`);
       },
     });
   } catch (error) {

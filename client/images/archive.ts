@@ -1,17 +1,24 @@
-// Reads an OCI or Docker image archive, and writes it again with the full name of each image. Tools record names in
-// different ways, and a runtime finds an image only under its full name, such as `docker.io/library/app:v1`.
+// Reads an OCI or Docker image archive: the full name and the parts of each image. Tools record names in different
+// ways, and a runtime finds an image only under its full name, such as `docker.io/library/app:v1`.
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { posix } from 'node:path';
-import { pipeline } from 'node:stream';
-import { buffer } from 'node:stream/consumers';
 import { createGunzip } from 'node:zlib';
-import { type Entry, extract, pack } from 'tar-stream';
+import type { Entry } from 'tar-stream';
 import { isPlainObject } from '../../schemas/json.ts';
+import type { NamedImage } from '../../schemas/protocols/images.ts';
 import { LocalError } from '../local-error.ts';
-import { type ArchiveFile, type ArchiveFiles, dockerArchitectures, ociArchitectures } from './contents.ts';
+import {
+  type ArchiveFile,
+  type ArchiveFiles,
+  compressionOf,
+  dockerPlatforms,
+  ociPlatforms,
+} from './contents.ts';
 import { type NamedItem, nameDockerImages, nameOciImages } from './names.ts';
+import type { ReadBlobs } from './nodes.ts';
+import { entriesOf } from './tar.ts';
 
 const OCI_LAYOUT = 'oci-layout';
 const OCI_INDEX = 'index.json';
@@ -20,26 +27,18 @@ const MAX_JSON_BYTES = 4 * 1024 * 1024;
 const MAX_ALL_JSON_BYTES = 64 * 1024 * 1024;
 const MAX_FILES = 100_000;
 const READ_BYTES = 1024 * 1024;
-/** By their first bytes. */
-const COMPRESSIONS = {
-  '1f8b': 'gzip',
-  '28b52ffd': 'zstd',
-  '425a68': 'bzip2',
-  fd377a58: 'xz',
-  '504b0304': 'zip',
-};
 
 export interface ImageArchive {
   /** The architectures of each image, by its full name. */
   readonly images: ReadonlyMap<string, readonly string[]>;
-  /** By full name, the digest of the image's entry in `index.json`, or else of its configuration. */
-  readonly digests: Readonly<Record<string, string>>;
+  /** Each with one platform for each of its architectures. */
+  readonly described: NamedImage[];
   readonly files: ArchiveFiles;
   /** The entries of `index.json` if `isOci`, or else of `manifest.json`. */
   readonly named: readonly NamedItem[];
   readonly isOci: boolean;
-  /** Yields the archive as an uncompressed tar file. Each call reads it again. */
-  read(): AsyncIterable<Uint8Array>;
+  /** Each call reads the archive again. */
+  readonly blobs: ReadBlobs;
 }
 
 export interface ArchiveOptions {
@@ -54,15 +53,11 @@ export interface ArchiveOptions {
 export async function openImageArchive({ path, source, tag }: ArchiveOptions): Promise<ImageArchive> {
   try {
     const isGzip = await checkFormat(path);
-    const files = await scan(entriesOf(path, isGzip));
+    const files = await scan(entriesIn(path, isGzip));
     // As in containerd, the OCI layout decides in an archive that has both forms.
     const file = files.has(OCI_LAYOUT) ? OCI_INDEX : DOCKER_MANIFEST;
-    const { index, ...contents } = imagesIn(file, files, tag);
-    // The file is opened at the first `next`, because tar-stream drops an entry that arrives before its reader.
-    async function* read(): AsyncGenerator<Uint8Array> {
-      yield* withFile(entriesOf(path, isGzip), file, JSON.stringify(index));
-    }
-    return { ...contents, files, read };
+    const blobs: ReadBlobs = (digests) => blobsIn(() => entriesIn(path, isGzip), files, digests);
+    return { ...imagesIn(file, files, tag), files, blobs };
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     const reason = REASONS[code ?? message] ?? (/^Invalid tar header/.test(message) ? NOT_TAR : message);
@@ -90,21 +85,9 @@ async function checkFormat(path: string): Promise<boolean> {
   return format === 'gzip';
 }
 
-function compressionOf(start: Buffer): string | undefined {
-  const magic = start.toString('hex', 0, 4);
-  return Object.entries(COMPRESSIONS).find(([bytes]) => magic.startsWith(bytes))?.[1];
-}
-
-function entriesOf(path: string, isGzip: boolean): AsyncIterable<Entry> {
-  const entries = extract();
-  const streams = [
-    createReadStream(path, { highWaterMark: READ_BYTES }),
-    ...(isGzip ? [createGunzip()] : []),
-    entries,
-  ];
-  // An error destroys `entries`, whose reader then receives it.
-  pipeline(streams, () => {});
-  return entries;
+function entriesIn(path: string, isGzip: boolean): AsyncIterable<Entry> {
+  const file = createReadStream(path, { highWaterMark: READ_BYTES });
+  return isGzip ? entriesOf(file, createGunzip({ chunkSize: READ_BYTES })) : entriesOf(file);
 }
 
 /** Hashes every file, and parses the small ones. */
@@ -131,7 +114,7 @@ async function scan(entries: AsyncIterable<Entry>): Promise<ArchiveFiles> {
       files.set(name, {
         digest: `sha256:${hash.digest('hex')}`,
         size,
-        isCompressed: !!compressionOf(start),
+        compression: compressionOf(start),
         json,
       });
   }
@@ -151,18 +134,21 @@ function imagesIn(file: string, files: ArchiveFiles, tag: string | undefined) {
   if (!Array.isArray(list) || !list.every(isPlainObject)) throw new Error(`its ${file} is invalid`);
   if (list.length === 0) throw new Error('it contains no image');
   const named = isOci ? nameOciImages(list, tag) : nameDockerImages(list, tag);
-  const images = new Map<string, readonly string[]>();
-  const digests: Record<string, string> = {};
+  const described = new Map<string, NamedImage>();
   for (const { item, names } of named) {
-    const architectures = isOci ? ociArchitectures(item, files) : dockerArchitectures(item, files);
+    const all = isOci ? ociPlatforms(item, files) : dockerPlatforms(item, files);
+    const platforms = all.filter(
+      (one) => one === all.find(({ architecture }) => architecture === one.architecture),
+    );
     for (const name of names) {
-      if (architectures.length === 0) throw new Error(`a part of the image "${name}" is missing or damaged`);
-      images.set(name, architectures);
-      digests[name] = isOci ? String(item.digest) : files.get(String(item.Config))!.digest;
+      if (platforms.length === 0) throw new Error(`a part of the image "${name}" is missing or damaged`);
+      described.set(name, { name, platforms });
     }
   }
-  const items = named.map(({ item }) => item);
-  return { images, digests, named, isOci, index: isOci ? { ...(json as object), manifests: items } : items };
+  const images = new Map(
+    [...described].map(([name, { platforms }]) => [name, platforms.map(({ architecture }) => architecture)]),
+  );
+  return { images, described: [...described.values()], named, isOci };
 }
 
 function parseJson(content: string): unknown {
@@ -173,25 +159,19 @@ function parseJson(content: string): unknown {
   }
 }
 
-/** Packs the entries again, with another content for one file. */
-async function* withFile(
-  entries: AsyncIterable<Entry>,
-  file: string,
-  content: string,
-): AsyncGenerator<Uint8Array> {
-  const output = pack();
-  const copy = async () => {
-    for await (const entry of entries) {
-      const { header } = entry;
-      const isReplaced = posix.normalize(header.name) === file;
-      await new Promise<void>((resolve, reject) => {
-        const done = (error?: Error | null) => (error ? reject(error) : resolve());
-        if (header.type === 'file' && !isReplaced) pipeline(entry, output.entry(header), done);
-        else buffer(entry).then(() => output.entry(header, isReplaced ? content : '', done), reject);
-      });
-    }
-    output.finalize();
-  };
-  copy().catch((error: Error) => output.destroy(error));
-  yield* output;
+/** Stops reading after the last of them. */
+async function* blobsIn(
+  entries: () => AsyncIterable<Entry>,
+  files: ArchiveFiles,
+  digests: ReadonlySet<string>,
+) {
+  const left = new Set(digests);
+  if (left.size === 0) return;
+  for await (const entry of entries()) {
+    const file = entry.header.linkname ? undefined : files.get(posix.normalize(entry.header.name));
+    if (!file || file.size !== entry.header.size || !left.delete(file.digest)) entry.resume();
+    else yield { digest: file.digest, size: file.size, content: entry };
+    if (left.size === 0) return;
+  }
+  throw new LocalError('the archive has changed while it was read');
 }

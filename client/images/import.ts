@@ -1,37 +1,35 @@
-// Sends an image archive to nodes over NATS, so that their pods need no registry. For the CLI and the library.
+// Sends the images of an archive to the cluster over NATS, so that their pods need no registry.
+// For the CLI and the library.
 import { createReadStream, createWriteStream } from 'node:fs';
 import { mkdtemp, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { asTroupeError } from '../../messaging/envelope.ts';
-import { architectureMismatch } from '../../messaging/image-store.ts';
-import { inParallel } from '../../messaging/parallel.ts';
-import { TroupeError } from '../../schemas/errors.ts';
-import type { Node } from '../../schemas/node.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { checkArgument, fields, text } from '../../schemas/options.ts';
 import type { Client } from '../client.ts';
 import { IN_CONTAINER, SOURCE } from '../run.ts';
 import { combineSignals } from '../signals.ts';
-import { openApiStream } from '../streams.ts';
 import type { ImportImageOptions } from '../types.ts';
-import { type ArchiveOptions, type ImageArchive, openImageArchive } from './archive.ts';
-import { type ImageCaller, keepArchive, type LaterNodes } from './keep.ts';
+import { type ArchiveOptions, openImageArchive } from './archive.ts';
 import { tagProblem } from './names.ts';
+import { type ReadBlobs, sendImages } from './nodes.ts';
+import { type ImageCaller, onNodesDirectly, reportTo, requestImages } from './requests.ts';
 
-/** Each transfer has up to 1 MiB in flight. */
-const NODES_AT_ONCE = 4;
 const IMPORT_OPTIONS = fields<ImportImageOptions>({ tag: text, signal: IN_CONTAINER.signal });
 
 /** A path, or the content. */
 type Source = string | Uint8Array | AsyncIterable<Uint8Array>;
 
 interface Import extends ImageCaller, Omit<ArchiveOptions, 'path'> {
-  readonly nodes: readonly Node[];
-  /** Undefined if the archive is not kept. */
-  readonly later: LaterNodes | undefined;
-  onImported(node: string, images: readonly string[]): void;
-  onFailed(node: string, error: Error): void;
+  /** Default: all nodes. */
+  readonly selector?: string;
+  readonly nodes?: string[];
+  /** False sends the images to the nodes without a host's help. */
+  readonly isKept: boolean;
+  warn(message: string): void;
+  onBytes(count: number): void;
 }
 
 /** Imports on every node, and resolves to the full names of the images. */
@@ -39,28 +37,25 @@ export async function importImage(
   client: Client,
   archive: Source,
   options: ImportImageOptions,
-  later: LaterNodes | undefined,
+  isKept: boolean,
 ): Promise<string[]> {
   checkArgument(SOURCE, archive, 'importImage: archive');
   checkArgument(IMPORT_OPTIONS, options, 'importImage: options');
   const problem = tagProblem(options.tag);
   if (problem) throw new TroupeError('BAD_REQUEST', `importImage: options.tag: ${problem}`);
-  const nodes = (await client.list('nodes')).items as Node[];
-  if (nodes.length === 0) throw new TroupeError('UNAVAILABLE', 'importImage: the cluster has no nodes');
   const { requester } = client.raw;
   const { signal, release } = combineSignals(requester.signal, options.signal);
   const failures = new Map<string, Error>();
   const images = await importArchive(archive, {
     client,
     signal,
-    nodes,
-    later,
+    isKept,
     source: typeof archive === 'string' ? archive : 'the archive',
     tag: options.tag,
     warn: requester.onWarning,
     onBytes: () => {},
-    onImported: () => {},
-    onFailed: (node, error) => failures.set(node, error),
+    onDropped: (names) => requester.onWarning(droppedText(names)),
+    onNode: (node, outcome) => void (outcome instanceof Error && failures.set(node, outcome)),
   }).finally(() => {
     release();
     options.signal?.throwIfAborted();
@@ -73,30 +68,48 @@ export async function importImage(
   throw new TroupeError(asTroupeError(cause).code, `importImage: ${reasons}`, { cause, details });
 }
 
+export const droppedText = (names: readonly string[]): string =>
+  `to make room, the cluster no longer keeps ${names.join(', ')}. Nodes keep their copies`;
+
 /** A node that fails does not stop the others. Resolves to the full names of the images. */
 export function importArchive(source: Source, request: Import): Promise<string[]> {
-  const { signal, later } = request;
+  const { signal, selector } = request;
   return withRegularFile(source, signal, async (path) => {
-    const archive = await openImageArchive({ ...request, path });
-    const images = [...archive.images.keys()];
-    for (const image of images.filter((name) => name.endsWith(':latest')))
+    const { described: images, blobs } = await openImageArchive({ ...request, path });
+    const names = images.map(({ name }) => name);
+    for (const image of names.filter((name) => name.endsWith(':latest')))
       request.warn(`pods pull "${image}" anyway, unless their imagePullPolicy is IfNotPresent or Never`);
-    const importers: Node[] = [];
-    await inParallel(request.nodes, NODES_AT_ONCE, async (node) => {
-      const failure = await sendArchive(request, node, archive).catch((error: Error) => error);
-      signal.throwIfAborted();
-      if (failure) return request.onFailed(node.metadata.name, failure);
-      importers.push(node);
-      request.onImported(node.metadata.name, images);
-    });
-    const hasAll = importers.length === request.nodes.length;
-    if (later && importers.length > 0)
-      await keepArchive(request, archive, later.selector, { nodes: importers, hasAll });
-    return images;
+    const read = counted(blobs, request.onBytes);
+    const sendDirectly = () =>
+      onNodesDirectly(request, request, (open, node) => sendImages(open, node, images, read));
+    if (!request.isKept) await sendDirectly();
+    else
+      await requestImages(request, 'import', { images, selector }, reportTo(request), read).catch(
+        async (error) => {
+          if (!hasCode(error, 'UNSUPPORTED')) throw error;
+          await sendDirectly().catch((other: unknown) =>
+            Promise.reject(hasCode(other, 'FORBIDDEN') ? error : other),
+          );
+          request.warn(`the images are not kept for nodes that join later: ${error.message}`);
+        },
+      );
+    return names;
   });
 }
 
-/** The archive is read once for each node, so that from a pipe or a stream is copied to a temporary file. */
+function counted(read: ReadBlobs, onBytes: (count: number) => void): ReadBlobs {
+  async function* count(content: AsyncIterable<Uint8Array>) {
+    for await (const bytes of content) {
+      onBytes(bytes.length);
+      yield bytes;
+    }
+  }
+  return async function* (digests) {
+    for await (const blob of read(digests)) yield { ...blob, content: count(blob.content) };
+  };
+}
+
+/** The archive is read more than once, so that from a pipe or a stream is copied to a temporary file. */
 async function withRegularFile<T>(
   source: Source,
   signal: AbortSignal,
@@ -112,34 +125,5 @@ async function withRegularFile<T>(
     return await use(path);
   } finally {
     await rm(directory, { recursive: true, force: true });
-  }
-}
-
-async function sendArchive(
-  { client, signal, onBytes }: ImageCaller,
-  node: Node,
-  archive: ImageArchive,
-): Promise<undefined> {
-  const mismatch = architectureMismatch(archive.images, node);
-  if (mismatch) throw new TroupeError('BAD_REQUEST', mismatch);
-  const id = { plural: 'nodes', namespace: '', name: node.metadata.name };
-  const stream = await openApiStream(
-    client.raw.requester,
-    'import',
-    id,
-    { images: [...archive.images.keys()], digests: archive.digests },
-    signal,
-  );
-  try {
-    for await (const bytes of archive.read()) {
-      if (stream.signal.aborted) break;
-      await stream.write('archive', bytes);
-      onBytes(bytes.length);
-    }
-    // A node that has the images ends the stream early.
-    if (!stream.signal.aborted) await stream.closeChannel('archive');
-    await stream.done;
-  } finally {
-    stream.cancel();
   }
 }

@@ -1,8 +1,8 @@
-// Finds the names of the images in an archive's index, and writes them in full. Pure.
+// Finds the names of the images in an archive's index, in full. Pure.
 import { isPlainObject } from '../../schemas/json.ts';
 import { parseImageName } from '../../schemas/pod/image-name.ts';
 
-const CONTAINERD_NAME = 'io.containerd.image.name';
+export const CONTAINERD_NAME = 'io.containerd.image.name';
 /** Either a whole name or only a tag. */
 const OCI_NAME = 'org.opencontainers.image.ref.name';
 export const UNNAMED =
@@ -10,13 +10,13 @@ export const UNNAMED =
 
 type Item = Readonly<Record<string, unknown>>;
 
-/** An entry of the index, rewritten with the full names of its image. */
+/** An entry of the index, with the full names of its image. */
 export interface NamedItem {
   readonly item: Item;
   readonly names: readonly string[];
 }
 
-/** `manifests` are those of `index.json`. One without a name, such as a signature, is left as it is. */
+/** `manifests` are those of `index.json`. One without a name, such as a signature, is not imported. */
 export function nameOciImages(manifests: readonly Item[], tag: string | undefined): NamedItem[] {
   const annotationsOf = ({ annotations }: Item) => (isPlainObject(annotations) ? annotations : {});
   if (tag !== undefined) checkOneImage(manifests.map(({ digest }) => digest));
@@ -32,14 +32,7 @@ export function nameOciImages(manifests: readonly Item[], tag: string | undefine
   );
   if (clash) throw new Error(`it has several images with the name "${clash}"`);
   if (names.every((name) => name === undefined)) throw new Error(UNNAMED);
-  return manifests.map((item, at) => {
-    const name = names[at];
-    if (name === undefined) return { item, names: [] };
-    return {
-      item: { ...item, annotations: { ...annotationsOf(item), [CONTAINERD_NAME]: name } },
-      names: [name],
-    };
-  });
+  return manifests.map((item, at) => ({ item, names: names[at] === undefined ? [] : [names[at]] }));
 }
 
 /** `items` are those of `manifest.json`. */
@@ -48,8 +41,7 @@ export function nameDockerImages(items: readonly Item[], tag: string | undefined
   return items.map((item) => {
     const given = tag === undefined ? [item.RepoTags ?? []].flat() : [tag];
     if (given.length === 0) throw new Error(UNNAMED);
-    const names = given.map((name) => fullImageName(String(name)));
-    return { item: { ...item, RepoTags: names }, names };
+    return { item, names: given.map((name) => fullImageName(String(name))) };
   });
 }
 

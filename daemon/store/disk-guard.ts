@@ -135,7 +135,7 @@ export class DiskGuard implements AsyncDisposable {
     const chunks = subjectsOf(store.cluster).image('*', 'chunk');
     const admin = await accounts.admin(images.account);
     if ((await admin.purge(images.name, chunks).catch(() => 0)) === 0) return false;
-    log('WARNING: the disk is almost full, so the kept image archives were deleted. Nodes keep their images');
+    log('WARNING: the disk is almost full, so the kept image layers were deleted. Nodes keep their images');
     return true;
   }
 

@@ -2,10 +2,10 @@
 
 import { dirname } from 'node:path';
 import { targetOf } from '../../actors/cluster/jetstream/targets.ts';
-import { ImageStore } from '../../messaging/image-store.ts';
 import { imageStreamOf } from '../../messaging/subjects.ts';
-import { systemRandom } from '../../messaging/system/index.ts';
+import { systemClock, systemRandom } from '../../messaging/system/index.ts';
 import type { JetStreamObject } from '../../schemas/jetstream/kinds.ts';
+import { ImageStore } from '../images/store.ts';
 import type { EncryptionKey } from '../nats-server/encryption.ts';
 import { type NatsServer, serverPaths } from '../nats-server/index.ts';
 import type { ClusterPlan } from '../state/state-directory.ts';
@@ -116,8 +116,8 @@ async function importedImages(
   // NATS logs each request that it denies, and a user who imports no images needs no access to their stream.
   if (!(await (await accounts.admin('Cluster')).streamNames()).includes(imageStreamOf(cluster)))
     return undefined;
-  const archives = await withConnection(options, servers, ({ bus }) =>
-    new ImageStore({ bus, random: systemRandom() }, cluster).list(),
+  const { images } = await withConnection(options, servers, ({ bus }) =>
+    new ImageStore({ bus, clock: systemClock(), random: systemRandom() }, cluster).catalog(),
   );
-  return [...new Set(archives.flatMap(({ images }) => images))];
+  return [...new Set(images.map(({ name }) => name))];
 }

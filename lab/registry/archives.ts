@@ -1,11 +1,8 @@
 // Pushes the images of OCI and Docker archives to a registry that mirrors all others. Unlike an image that is imported
 // on nodes, such an image works with every pull policy, and a node that has lost it pulls it again.
-import { posix } from 'node:path';
-import { pipeline } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { extract } from 'tar-stream';
 import { type ImageArchive, openImageArchive } from '../../client/images/archive.ts';
-import { type ArchiveFiles, ociArchitectures } from '../../client/images/contents.ts';
+import { type ArchiveFiles, ociPlatforms } from '../../client/images/contents.ts';
 import { UNNAMED } from '../../client/images/names.ts';
 import { LocalError } from '../../client/local-error.ts';
 import { computerArchitecture, digestOf, MANIFEST_TYPE } from './image.ts';
@@ -70,21 +67,17 @@ export async function openArchives(paths: readonly string[]): Promise<ImageArchi
 export async function pushArchive(registry: string, archive: ImageArchive): Promise<void> {
   const images = imagesOf(archive);
   const manifests = new Map<string, Uint8Array>();
-  const entries = extract();
-  // An error destroys `entries`, whose reader then receives it.
-  pipeline(archive.read(), entries, () => {});
-  for await (const entry of entries) {
-    const { name, linkname } = entry.header;
-    const digest = linkname ? '' : archive.files.get(posix.normalize(name))!.digest;
+  const parts = images.flatMap(({ manifest: { config, layers = [] } }) => [config, ...layers]);
+  const digests = new Set([...parts, ...(archive.isOci ? images : [])].map(({ digest }) => digest));
+  for await (const { digest, content } of archive.blobs(digests)) {
     const users = images.filter(({ manifest: { config, layers = [] } }) =>
       [config, ...layers].some((blob) => blob.digest === digest),
     );
     const [first, ...others] = new Set(users.map(({ repository }) => repository));
-    if (first) await pushBlob(registry, first, digest, entry);
+    if (first) await pushBlob(registry, first, digest, content);
     // A manifest keeps its digest only if it keeps its bytes.
-    else if (images.some((image) => image.digest === digest)) manifests.set(digest, await buffer(entry));
+    else manifests.set(digest, await buffer(content));
     for (const other of others) await mountBlob(registry, other, digest, first!);
-    entry.resume();
   }
   for (const { repository, tag, digest, manifest } of images) {
     const bytes = manifests.get(digest) ?? bytesOf(manifest);
@@ -110,7 +103,7 @@ type FoundManifest = Pick<ArchivedImage, 'digest' | 'manifest'>;
 function ociManifest(digest: string, files: ArchiveFiles): FoundManifest {
   const manifest = files.get(`blobs/${digest.replace(':', '/')}`)!.json as Manifest;
   const own = manifest.manifests?.find((one) =>
-    ociArchitectures(one, files).includes(computerArchitecture()),
+    ociPlatforms(one, files).some(({ architecture }) => architecture === computerArchitecture()),
   );
   return own ? ociManifest(own.digest, files) : { digest, manifest };
 }

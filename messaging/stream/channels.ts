@@ -15,6 +15,8 @@ export const STREAM_CHANNELS = {
   attach: { up: ['stdin', 'resize'], down: ['stdout', 'stderr'] },
   portforward: { up: ['data'], down: ['data'] },
   import: { up: ['archive'], down: [] },
+  /** A host accepts this one. Each line on `reports` is one JSON object. */
+  images: { up: ['blobs'], down: ['reports'] },
 } as const satisfies Record<string, Channels>;
 
 /** The headers of a proxy's or a webhook's `portforward`, which must not reach the pod's loopback. */

@@ -145,15 +145,26 @@ export const PortForwardRequest = t.type(
 );
 export type PortForwardRequest = t.TypeOf<typeof PortForwardRequest>;
 
+/** The full names of imported images, and the digests of layers. */
+const ImageParts = t.type({ names: t.array(t.string), layers: t.array(t.string) }, 'ImageParts');
+export type ImageParts = t.TypeOf<typeof ImageParts>;
+
 /**
  * `import`: a stream that carries an uncompressed OCI or Docker archive, whose images have these full names. With
  * `remove` it carries nothing, and ends with `removed`: those of the names that were imported on the node.
  * A node that has the images with these `digests` can end the stream before it has read the archive.
+ * With `find` it ends with `found`: those of the parts that the node has. An OCI archive may omit such layers.
+ * With `sparesPauseImage`, the node refuses the name of its pause image.
  */
 export const ImportRequest = t.intersection(
   [
     t.type({ images: t.array(t.string) }),
-    t.partial({ digests: t.record(t.string, t.string), remove: t.array(t.string) }),
+    t.partial({
+      digests: t.record(t.string, t.string),
+      remove: t.array(t.string),
+      find: ImageParts,
+      sparesPauseImage: t.boolean,
+    }),
   ],
   'ImportRequest',
 );

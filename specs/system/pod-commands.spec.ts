@@ -12,15 +12,13 @@ import {
 } from 'node:fs';
 import { PassThrough } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { importArchive } from '../../client/images/import.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
 import { realNodePaths } from '../../drivers/computer/real-paths.ts';
 import { containerdPaths } from '../../drivers/runtime/containerd/containerd-config.ts';
 import type { Cluster } from '../../index.ts';
-import { buildImage, digestOf, type Image } from '../../lab/registry/image.ts';
 import { buildBusybox } from '../../lab/registry/images.ts';
 import { guideSuite, runGuideSuite, suiteImages } from '../support/guide-suite.ts';
-import { dockerArchive, ociArchive } from '../support/image-archives.ts';
+import { dockerArchive } from '../support/image-archives.ts';
 import { waitLimit } from '../support/load.ts';
 import { MAIN, startRealCluster, until } from '../support/real-cluster.ts';
 import { testedLibrary } from '../support/tested-package.ts';
@@ -271,41 +269,6 @@ describe.each(['startCluster', 'connect'])('%s', (way) => {
     await running('after-loss');
     expect(pauseImages()).toEqual(['localhost/troupe/pause:1']);
   });
-
-  test.each([
-    ['docker', (image: Image) => dockerArchive(image, ['docker:v1'])],
-    ['oci', (image: Image) => ociArchive(image, 'oci:v1')],
-  ])(
-    'an %s archive is sent and kept again only if its image has changed or is damaged',
-    async (name, archiveOf) => {
-      const nodes = (await client.resource('nodes').list()).items;
-      /** How many times the archive was sent, to the node or to the stream. A part of it is always in flight. */
-      const copies = async (archive: Buffer) => {
-        let bytes = 0;
-        await importArchive(archive, {
-          ...{ client, nodes, later: {}, source: name, tag: undefined, signal: new AbortController().signal },
-          ...{ warn() {}, onImported() {}, onBytes: (count) => (bytes += count) },
-          onFailed(_node, error) {
-            throw error;
-          },
-        });
-        return Math.round(bytes / archive.length);
-      };
-      const imageWith = (data: Buffer) => {
-        const root = mkdtempSync(`${local}/root-`);
-        writeFileSync(`${root}/data`, data);
-        return buildImage(root, {});
-      };
-      const image = await imageWith(randomBytes(12_000_000));
-      const archive = await archiveOf(image);
-      expect([await copies(archive), await copies(archive)]).toEqual([2, 0]);
-      const layer =
-        name === 'oci' ? digestOf(image.layer) : JSON.parse(String(image.config)).rootfs.diff_ids[0];
-      ctr('content', 'remove', layer);
-      expect([await copies(archive), await copies(archive)]).toEqual([1, 0]);
-      expect(await copies(await archiveOf(await imageWith(randomBytes(12_000_000))))).toBe(2);
-    },
-  );
 
   test('the suite of the embedding guide passes, with at most 20 lines of set-up', async () => {
     expect(guideSuite().split('\ntest(')[0]!.match(/.+/g)!.length).toBeLessThanOrEqual(20);

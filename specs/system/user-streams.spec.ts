@@ -137,7 +137,7 @@ describe.each([
     });
   });
 
-  test('kept image archives make room before any stream is paused', async () => {
+  test('kept image layers make room before any stream is paused', async () => {
     await withServer(async ({ url }) => {
       await using own = await connectUser(directory, url, 'Cluster');
       const name = 'troupe_spec_images';
@@ -157,7 +157,7 @@ describe.each([
         log: (line) => log.push(line),
       });
       await until('the round is over', async () => samples > 1 || undefined);
-      expect(log).toEqual([expect.stringContaining('the kept image archives were deleted')]);
+      expect(log).toEqual([expect.stringContaining('the kept image layers were deleted')]);
       expect((await own.api(`STREAM.INFO.${name}`, {})).state.messages).toBe(1);
     });
   });

@@ -36,7 +36,7 @@ const WRITERS: Record<string, string[]> = {
   'daemon/gateway/in-cluster.ts': ['authorities'],
   'library/projection/position.ts': ['projections'],
   'messaging/fact-log.ts': ['troupe_<cluster>_facts'],
-  'messaging/image-store.ts': ['troupe_<cluster>_images'],
+  'daemon/images/store.ts': ['troupe_<cluster>_images'],
   'messaging/nats/admin.ts': [],
   'messaging/nats/jetstream.ts': [],
   'messaging/nats/removal-list.ts': ['removals'],

@@ -9,8 +9,10 @@ import type { Attributes } from '../../../schemas/access/attributes.ts';
 import { DISCOVERY } from '../../../schemas/discovery.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
 import { groupOf, resourceOf } from '../../../schemas/kind.ts';
+import { IMAGES_VERB, type ImagesImport, type ImagesRemoval } from '../../../schemas/protocols/images.ts';
 import { READ_VERBS, type Registry, servedKind, withJsonBody } from '../../resources/index.ts';
 import { parseOptionsHeader } from '../../runtime/index.ts';
+import { IMPORT_RULE } from '../image-names.ts';
 import { permissionsFor } from '../nats-verbs.ts';
 import { ANNOTATION } from './event.ts';
 import type { AuditedRequest } from './request-audit.ts';
@@ -63,6 +65,8 @@ export function describeNatsRequest(
       successCode: 200,
     };
   }
+  if (address.verb === IMAGES_VERB)
+    return { ...describeImagesRequest(address.plural, isAuthorized && jsonBodyOf(message)), annotations };
   const isStream = Object.hasOwn(STREAM_OPTIONS, address.verb);
   const hasOptionsBody = isStream || READ_VERBS.has(address.verb);
   const size = message.data.length + (message.headers[HEADER.options]?.length ?? 0);
@@ -106,6 +110,16 @@ export function describeNatsRequest(
           ? 201
           : 200,
   };
+}
+
+/** The names of the images are in the URI. */
+function describeImagesRequest(verb: string, body: unknown): Omit<NatsRequest, 'annotations'> {
+  const { names, images } = (body || {}) as Partial<ImagesImport & ImagesRemoval>;
+  const name = orUndefined(() => images?.map((image) => image.name) ?? names) ?? [];
+  const attributes = { ...IMPORT_RULE, verb };
+  const address = { verb, plural: attributes.resource, namespace: '', name: '' };
+  const uri = uriOf(address, attributes, undefined, { name });
+  return { uri, attributes, isLongRunning: true, hasObjectBody: false, successCode: 101 };
 }
 
 function uriOf(

@@ -37,7 +37,9 @@ interface WorkloadSpec {
 }
 
 const inSpec = ({ spec }: KubeObject<WorkloadSpec>) => spec?.template;
-const TEMPLATES: Readonly<Record<string, (object: KubeObject<WorkloadSpec>) => PodOrTemplate | undefined>> = {
+export const TEMPLATES: Readonly<
+  Record<string, (object: KubeObject<WorkloadSpec>) => PodOrTemplate | undefined>
+> = {
   pods: (pod) => pod as PodOrTemplate,
   podtemplates: ({ template }) => template as PodOrTemplate,
   cronjobs: ({ spec }) => spec?.jobTemplate?.spec?.template,

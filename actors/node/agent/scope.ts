@@ -40,6 +40,8 @@ export interface ImageManager {
   markImported(name: string, imageId: string): Promise<void>;
   /** Resolves after the next import or listing of the images, or when `signal` is aborted. */
   nextChange(signal: AbortSignal): Promise<void>;
+  /** Resolves to those of the names that were imported, and that the runtime still has. */
+  findImported(names: readonly string[]): Promise<string[]>;
   /** Removes imported images, and resolves to the names that this node had. Errors: `CONFLICT` if one is in use. */
   removeImported(names: readonly string[]): Promise<string[]>;
 }

@@ -201,6 +201,10 @@ export interface Runtime {
   ): Promise<string>;
   /** Adds the images of an archive, and replaces those with the same names. */
   importImages?(request: ImageImport): Promise<void>;
+  /** The digests of the layers and other parts of images that an OCI archive need not bring again. */
+  listImageBlobs?(): Promise<string[]>;
+  /** The name of the pause image, if it is known. */
+  readonly sandboxImage?: string;
   /** Idempotent. */
   removeImage(image: string): Promise<void>;
   imageFsInfo(): Promise<FilesystemUsage[]>;

@@ -32,6 +32,11 @@ export function containerdImport(socket: string, runtime: Reads): NonNullable<Ru
   };
 }
 
+export async function containerdBlobs(socket: string): Promise<string[]> {
+  const args = ['--address', socket, '--namespace', CONTAINERD_NAMESPACE, 'content', 'list', '--quiet'];
+  return (await runProgram('ctr', args, '', CHECK_TIMEOUT_MS)).stdout.match(/^sha256:\w+$/gm) ?? [];
+}
+
 /** Does not read the archive if containerd has all of its images. Does not sync. */
 export async function importUnlessPresent(
   socket: string,

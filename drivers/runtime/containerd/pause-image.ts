@@ -22,8 +22,8 @@ export async function generatedSandboxImage(): Promise<string | undefined> {
   return canGenerate ? GENERATED_SANDBOX_IMAGE : undefined;
 }
 
-async function isConfigured({ config }: ContainerdPaths, image: string): Promise<boolean> {
-  return (await readFile(config, 'utf8').catch(() => '')).includes(`"${image}"`);
+async function configuredImage({ config }: ContainerdPaths): Promise<string | undefined> {
+  return /^\s*sandbox_image = "(.*)"$/m.exec(await readFile(config, 'utf8').catch(() => ''))?.[1];
 }
 
 /** If containerd is configured with the generated image, imports it whenever a sandbox needs it and it is missing. */
@@ -32,7 +32,8 @@ export async function withPauseImage(
   paths: ContainerdPaths,
   clock: Clock,
 ): Promise<Runtime> {
-  if (!(await isConfigured(paths, GENERATED_SANDBOX_IMAGE))) return runtime;
+  const sandboxImage = await configuredImage(paths);
+  if (sandboxImage !== GENERATED_SANDBOX_IMAGE) return { ...runtime, sandboxImage };
   const isListed = async () => (await runtime.imageStatus(GENERATED_SANDBOX_IMAGE)) !== undefined;
   // A listed image can lack its content, for example after a power cut.
   let isChecked = false;

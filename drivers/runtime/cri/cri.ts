@@ -16,7 +16,7 @@ import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { packageFile } from '../../../messaging/system/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { hasV2MemoryController } from '../cgroups/cgroups.ts';
-import { containerdImport } from '../containerd/containerd-import.ts';
+import { containerdBlobs, containerdImport } from '../containerd/containerd-import.ts';
 import type { ContentCalls } from '../containerd/containerd-progress.ts';
 import { attachToTask } from '../containerd/task-attach.ts';
 import { TaskCommands } from '../containerd/task-exec.ts';
@@ -65,6 +65,7 @@ export function connectCri(options: CriOptions): Runtime {
     ...statsCalls(call),
     ...images,
     importImages: containerdImport(options.socket, { ...general, ...images }),
+    listImageBlobs: () => containerdBlobs(options.socket),
     events: (signal) => runtimeEvents(stubs.events, options.clock, AbortSignal.any([signal, closing.signal])),
     close() {
       closing.abort();

@@ -114,7 +114,8 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
   'It needs real containers.': [
     'actors/node/agent/images/collector.ts: image remove',
     'cli/demo/real.ts',
-    'daemon/image-delivery.ts: image import',
+    'daemon/images/delivery.ts: image import',
+    'daemon/images/catalog.ts: image list',
   ],
   'It depends on whether this computer has systemd, root or programs.': [
     'drivers/storage/real-snapshots/restic.ts: doctor --fix',

@@ -1,11 +1,11 @@
-// The archive of an imported image stays whole, and every machine that joins gets it.
+// An imported image stays whole, and every machine that joins gets it.
 import { createHash, randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
+import { ImageStore } from '../../../daemon/images/store.ts';
 import { statePaths } from '../../../daemon/state/state-directory.ts';
 import { digestOf, imageOf } from '../../../lab/registry/image.ts';
-import { ImageStore } from '../../../messaging/image-store.ts';
 import { ociArchive } from '../image-archives.ts';
 import type { Data, Round } from './data.ts';
 import { eventually, type Site } from './site.ts';
@@ -14,9 +14,9 @@ const storeOf = ({ troupe }: Round) => new ImageStore(troupe.raw.requester, 'dev
 
 async function digestsIn(store: ImageStore): Promise<string[]> {
   const digests: string[] = [];
-  for (const archive of await store.list()) {
+  for (const { copies } of (await store.catalog()).images) {
     const hash = createHash('sha256');
-    for await (const chunk of store.read(archive)) hash.update(chunk);
+    for (const copy of Object.values(copies)) for await (const chunk of store.read(copy)) hash.update(chunk);
     digests.push(hash.digest('hex'));
   }
   return digests;
@@ -32,24 +32,24 @@ export function keptImages(site: Site): Data {
       const config = JSON.stringify({ architecture: 'amd64', rootfs: { diff_ids: [digestOf(layer)] } });
       const file = join(site.root, 'app.tar');
       writeFileSync(file, await ociArchive(imageOf(gzipSync(layer), Buffer.from(config)), 'app:v1'));
-      // A node that is gone fails the command, and the archive is kept anyway.
+      // A node that is gone fails the command, and the image is kept anyway.
       const machine = site.machines[0]!;
       const context = ['--context-file', statePaths(machine.directory).context];
       const { stdout, stderr } = await machine.run(['image', 'import', file, ...context], {}, '');
       digests = await digestsIn(storeOf(round));
-      if (digests.length !== 1) throw new Error(`${digests.length} archives are kept\n${stdout}${stderr}`);
+      if (digests.length !== 1) throw new Error(`${digests.length} images are kept\n${stdout}${stderr}`);
     },
     async compare(round) {
       if (!digests) return;
       const store = storeOf(round);
       await eventually(async () => expect(await digestsIn(store)).toEqual(digests));
-      const [archive] = await store.list();
+      const [image] = (await store.catalog()).images;
       for (const { name } of site.machines)
         await eventually(async () =>
-          expect([name, await store.hasReceipt(archive!, await round.troupe.get('nodes', name))]).toEqual([
+          expect([
             name,
-            true,
-          ]),
+            await store.hasReceipt('node', image!, await round.troupe.get('nodes', name)),
+          ]).toEqual([name, true]),
         );
     },
   };

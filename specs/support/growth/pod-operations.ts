@@ -75,8 +75,7 @@ export async function measurePodOperations(sizes: typeof POD_SIZES) {
     copyOut: () => pod.copyOut('/file', local).then(() => content.equals(readFileSync(`${local}/file`))),
     copyIn: () => pod.copyIn(`${local}/file`, '/').then(hasReceived),
     logs: async () => (await text(pod.logs({ waitForStart: true }))) === 'started\n',
-    importImage: async () =>
-      (await importImage(client, await archiveOf(content), {}, undefined)).length === 1,
+    importImage: async () => (await importImage(client, await archiveOf(content), {}, false)).length === 1,
   };
   const costs: Record<string, Counts> = {};
   try {

@@ -2,16 +2,13 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
-import { extract } from 'tar-stream';
 import { openImageArchive } from '../../../client/images/archive.ts';
 import { digestOf, imageOf } from '../../../lab/registry/image.ts';
 import { tarOfFiles } from '../../../lab/registry/tar.ts';
-import { encode } from '../../../messaging/envelope.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { dockerArchive, ociArchive } from '../../support/image-archives.ts';
+import { dockerArchive, filesIn, ociArchive } from '../../support/image-archives.ts';
 import { Rig } from './rig.ts';
 
 /** Larger than the window of a stream. */
@@ -23,25 +20,16 @@ const imageFor = (architecture: string, layer = LAYER) =>
   );
 const IMAGE = imageFor('amd64');
 const DAMAGED = { ...IMAGE, layer: gzipSync('other') };
+/** The host of the rig keeps no images. specs/system/image-delivery.spec.ts has such hosts. */
+const NOT_KEPT = expect.stringMatching(
+  /^Warning: the images are not kept for nodes that join later: no host.*\n$/,
+);
 let rig: Rig;
 let directory: string;
 let received: { images: string[]; files: Record<string, Buffer> } | undefined;
 
 beforeAll(async () => {
   rig = await Rig.start();
-  // An image store that keeps nothing. specs/system/image-delivery.spec.ts has a real one.
-  const reply = ({ subject, data }: { subject: string; data: Uint8Array }) => {
-    if (!subject.includes('MSG.GET')) return { seq: 1, config: {}, state: { bytes: 0 } };
-    // An import checks that its first chunk is still there.
-    return Buffer.from(data).toString() === '{"seq":1}'
-      ? { message: { subject: 'chunk', seq: 1, data: '' } }
-      : { error: { code: 404, err_code: 10037 } };
-  };
-  for (const subjects of ['$JS.API.STREAM.>', 'troupe.dev.images.>'])
-    rig.network.bus('jetstream').subscribe(subjects, (message) => message.respond(encode(reply(message))));
-  rig.network
-    .bus('jetstream')
-    .subscribe('$JS.API.INFO', (message) => message.respond(encode({ limits: {} })));
   directory = mkdtempSync(join(tmpdir(), 'troupe-image-'));
 });
 
@@ -52,12 +40,10 @@ afterAll(async () => {
 
 beforeEach(() => {
   received = undefined;
-  rig.streams = async (_verb, { images }, stream) => {
-    const entries = extract();
-    Readable.from(stream.read('archive')).pipe(entries);
-    const files: Record<string, Buffer> = {};
-    for await (const entry of entries) files[entry.header.name] = await buffer(entry);
-    received = { images, files };
+  rig.streams = async (_verb, { images, remove }, stream) => {
+    // As a node of 0.11 answers the question for its layers.
+    if (remove) return { removed: [] };
+    received = { images, files: await filesIn(stream.read('archive')) };
   };
 });
 
@@ -66,8 +52,16 @@ async function run(archive: Promise<Buffer> | Buffer, flags = '') {
   return rig.run(`image import ${join(directory, 'app.tar')} ${flags}`);
 }
 
-test('sends a compressed Docker archive uncompressed, with full names and unchanged layers', async () => {
-  const outcome = await run(gzipSync(await dockerArchive(IMAGE, ['app:v1', 'registry.example/a/app'])));
+const namesReceived = () =>
+  JSON.parse(String(received!.files['index.json'])).manifests.map(
+    (one: any) => one.annotations['io.containerd.image.name'],
+  );
+
+test('sends a compressed Docker archive as an OCI archive, with full names and unchanged layers', async () => {
+  const outcome = await run(
+    gzipSync(await dockerArchive(IMAGE, ['app:v1', 'registry.example/a/app'])),
+    '--node n1',
+  );
   const images = ['docker.io/library/app:v1', 'registry.example/a/app:latest'];
   expect(outcome).toEqual({
     code: 0,
@@ -75,8 +69,8 @@ test('sends a compressed Docker archive uncompressed, with full names and unchan
     err: `Warning: pods pull "${images[1]}" anyway, unless their imagePullPolicy is IfNotPresent or Never\n`,
   });
   expect(received!.images).toEqual(images);
-  expect(JSON.parse(String(received!.files['manifest.json']))[0].RepoTags).toEqual(images);
-  expect(received!.files['a/layer.tar']!.equals(LAYER)).toBe(true);
+  expect(namesReceived()).toEqual(images);
+  expect(received!.files[`blobs/${digestOf(LAYER).replace(':', '/')}`]!.equals(LAYER)).toBe(true);
 });
 
 test.each([
@@ -84,9 +78,8 @@ test.each([
   [['localhost/app:v1', 'shop/app:v2'], '', ['localhost/app:v1', 'docker.io/shop/app:v2']],
   [['v1'], '-t app:v3', ['docker.io/library/app:v3']],
 ])('names the images %j of an OCI archive, with the flags %j', async (references, flags, images) => {
-  expect((await run(ociArchive(IMAGE, ...references), flags)).code).toBe(0);
-  const { manifests } = JSON.parse(String(received!.files['./index.json']));
-  expect(manifests.map((one: any) => one.annotations['io.containerd.image.name'])).toEqual(images);
+  expect(await run(ociArchive(IMAGE, ...references), flags)).toMatchObject({ code: 0, err: NOT_KEPT });
+  expect(namesReceived()).toEqual(images);
 });
 
 const file = (name: string, text: string) => ({ name, body: Buffer.from(text) });
@@ -125,9 +118,14 @@ test('an archive is whole for a reader that starts late', async () => {
   const path = join(directory, 'late.tar');
   writeFileSync(path, await ociArchive(imageFor('amd64', Buffer.from('text')), 'app:v1'));
   const archive = await openImageArchive({ path, source: path, tag: undefined });
-  const late = archive.read();
-  const early = await buffer(archive.read());
-  expect((await buffer(late)).length).toBe(early.length);
+  const digests = new Set([digestOf(imageFor('amd64', Buffer.from('text')).layer)]);
+  const sizesOf = async (blobs: ReturnType<typeof archive.blobs>) => {
+    const sizes: number[] = [];
+    for await (const { content } of blobs) sizes.push((await buffer(content)).length);
+    return sizes;
+  };
+  const late = archive.blobs(digests);
+  expect([await sizesOf(archive.blobs(digests)), await sizesOf(late)]).toEqual([[24], [24]]);
 });
 
 test('reads standard input', async () => {
@@ -137,11 +135,12 @@ test('reads standard input', async () => {
 });
 
 test("reports a node's error in the middle of the archive", async () => {
-  rig.streams = async (_verb, _request, stream) => {
+  rig.streams = async (_verb, { remove }, stream) => {
+    if (remove) return {};
     await stream.read('archive').next();
     throw new TroupeError('RUNTIME', 'no space left on device');
   };
-  const outcome = await run(dockerArchive(IMAGE, ['app:v1']));
+  const outcome = await run(dockerArchive(IMAGE, ['app:v1']), '--node n1');
   expect(outcome).toEqual({ code: 1, out: '', err: 'error: node/n1: no space left on device\n' });
 });
 

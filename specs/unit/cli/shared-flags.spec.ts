@@ -69,7 +69,8 @@ async function formsOf({ name, load }: CommandRow): Promise<string[]> {
   (await load()).command.declare(command);
   const operands = (one: Command) =>
     one.registeredArguments.filter(({ required }) => required).map(() => 'x');
-  const actions = { ...ACTIONS, image: ['import', 'remove'], volume: ['snapshots', 'restore'] }[name] ?? [];
+  const actions =
+    { ...ACTIONS, image: ['import', 'list', 'remove'], volume: ['snapshots', 'restore'] }[name] ?? [];
   return [
     operands(command),
     ...actions.map((action) => [action, ...operands(command).slice(1)]),

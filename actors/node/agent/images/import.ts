@@ -1,8 +1,9 @@
-// Imports the image archive that a client streams to the node, or removes imported images.
+// Imports the image archive that a client streams to the node, removes imported images, or says which it has.
 import { poll } from '../../../../messaging/retry.ts';
 import type { ByteStream } from '../../../../messaging/stream/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { ImportRequest } from '../../../../schemas/protocols/node.ts';
+import { fullImageName } from '../../../pod/scheduling/images.ts';
 import type { NodeScope } from '../scope.ts';
 
 /** containerd's CRI service learns of an imported image from an event, a moment later. */
@@ -12,9 +13,19 @@ const POLL_MS = 50;
 /** Resolves when pods can use the images. Errors: `UNSUPPORTED`, `NOT_FOUND` and those of the runtime. */
 export async function importImages(
   node: NodeScope,
-  { images, digests, remove }: ImportRequest,
+  { images, digests, remove, find, sparesPauseImage }: ImportRequest,
   stream: ByteStream,
 ): Promise<object> {
+  if (find) {
+    stream.accept();
+    const names = find.names.length > 0 ? await node.images.findImported(find.names) : [];
+    // If they cannot be listed, the archive brings them all.
+    const listing =
+      find.layers.length > 0 && node.runtime.call(async (one) => one.listImageBlobs?.()).catch(() => []);
+    const blobs = new Set((await listing) || []);
+    return { found: { names, layers: find.layers.filter((digest) => blobs.has(digest)) } };
+  }
+  if (sparesPauseImage) await refusePauseImage(node, remove ?? images);
   if (remove) {
     if (images.length > 0) throw new TroupeError('BAD_REQUEST', 'images must be empty if remove is set');
     stream.accept();
@@ -43,4 +54,13 @@ export async function importImages(
   }
   node.trace.log('info', 'images imported', { images });
   return {};
+}
+
+async function refusePauseImage({ runtime }: NodeScope, names: readonly string[]): Promise<void> {
+  const image = await runtime.call(async ({ sandboxImage }) => sandboxImage);
+  if (image && names.includes(fullImageName(image)))
+    throw new TroupeError(
+      'FORBIDDEN',
+      `only an administrator may import or remove the pause image "${image}"`,
+    );
 }

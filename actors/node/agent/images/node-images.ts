@@ -89,6 +89,13 @@ export class NodeImages implements ImageManager {
     for (const wake of this.waiting) wake();
   }
 
+  async findImported(names: readonly string[]): Promise<string[]> {
+    const pins = await this.pins.read();
+    const all = await this.runtime.call((runtime) => runtime.listImages());
+    const present = new Set(all.flatMap(({ tags, digests }) => [...tags, ...digests]));
+    return names.filter((name) => pins.has(name) && present.has(name));
+  }
+
   /** CRI removes an image with all of its names, so the image stays until its last pinned name is removed. */
   removeImported(names: readonly string[]): Promise<string[]> {
     return this.pins.change(async (pins) => {

@@ -1,0 +1,278 @@
+// Sends the kept images to the nodes that lack them, first those that their pods name. Each host serves the nodes whose
+// actors it runs. A node lacks an image if it has not had this import, or says that it no longer has the name.
+import type { Host } from '../../actors/resources/index.ts';
+import {
+  NODES_AT_ONCE,
+  type OpenImport,
+  partsOnNode,
+  runsOn,
+  sendArchive,
+  sendImages,
+  wrongArchitecture,
+} from '../../client/images/nodes.ts';
+import { backgroundOf } from '../../messaging/background-clock.ts';
+import { encode } from '../../messaging/envelope.ts';
+import { keyOf as actorKey } from '../../messaging/identity.ts';
+import { type FailedAttempt, retry } from '../../messaging/retry.ts';
+import { openStream, STREAM_CHANNELS } from '../../messaging/stream/index.ts';
+import { backOff } from '../../schemas/back-off.ts';
+import { findCondition } from '../../schemas/conditions.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import type { Node } from '../../schemas/node.ts';
+import type { ImportRequest } from '../../schemas/protocols/node.ts';
+import { imagesFor, type KeptImage } from './catalog.ts';
+import { computerOf, type ImageStore } from './store.ts';
+import { awaitedImages, podsNaming } from './usage.ts';
+import { withOnly } from './whole-archives.ts';
+
+/** A node is also served when it becomes ready, when its labels or images change, and when a pod lacks an image. */
+const ROUND_MS = 30_000;
+const MAX_RETRY_MS = 3_600_000;
+/** For a node that is busy with other imports, and briefly for one whose agent is starting. */
+const OPEN_RETRIES = {
+  delayMs: 500,
+  withinMs: 120_000,
+  retryIf: (error: unknown, { attempt }: FailedAttempt) =>
+    hasCode(error, 'TOO_MANY_REQUESTS') || (hasCode(error, 'UNAVAILABLE') && attempt < 10),
+};
+
+/** What this host knows of one image on one node. */
+interface Delivery {
+  hasReceipt?: boolean;
+  /** Since the node last had the image. */
+  attempts: number;
+  /** Monotonic. */
+  retryAt: number;
+}
+
+interface NodeState {
+  /** Changes when the node may have been erased. */
+  readonly life: string;
+  deliveries: Map<string, Delivery>;
+  /** The names that a delivery may have taken from a later import. */
+  readonly overwritten: Set<string>;
+}
+
+const readyOf = ({ status }: Node) => findCondition(status?.conditions, 'Ready');
+const keyOf = ({ id, name }: KeptImage): string => `${id} ${name}`;
+
+export function nodeOpener(
+  { world, subjects }: Host,
+  signal: AbortSignal,
+  more?: Partial<ImportRequest>,
+): OpenImport {
+  const { bus, clock } = world;
+  const { up: outgoing, down: incoming } = STREAM_CHANNELS.import;
+  return async (node, request) => {
+    const { name } = node.metadata;
+    if (readyOf(node)?.status === 'Unknown')
+      throw new TroupeError('BAD_REQUEST', `node "${name}" is unreachable`);
+    const message = { subject: subjects.node(name, 'import'), data: encode({ ...request, ...more }) };
+    return retry({ clock, ...OPEN_RETRIES }, signal, () =>
+      openStream({ bus, clock, ...message, incoming, outgoing, peer: 'the node', signal }),
+    );
+  };
+}
+
+export class ImageDelivery {
+  readonly #host: Host;
+  readonly #store: ImageStore;
+  readonly #open: OpenImport;
+  readonly #states = new Map<string, NodeState>();
+  readonly #due = new Set<string>();
+  readonly #busy = new Set<string>();
+  #keptNames = new Set<string>();
+  #problem: string | undefined;
+  #isDenied = false;
+
+  constructor(host: Host, store: ImageStore) {
+    this.#host = host;
+    this.#store = store;
+    this.#open = nodeOpener(host, host.stopped);
+  }
+
+  /** Runs until the host stops, or NATS denies it the stream. */
+  async run(): Promise<void> {
+    const { view, stopped, world } = this.#host;
+    const summary = (node: Node | undefined) =>
+      node && JSON.stringify([lifeOf(node), node.metadata.labels, node.status?.images?.length]);
+    view.onChange(
+      ({ before, now }) => {
+        const node = now?.record.object;
+        if (node && summary(node) !== summary(before?.record.object)) this.#schedule([node.metadata.name]);
+      },
+      ['nodes'],
+    );
+    view.onChange(
+      ({ now }) => {
+        const pod = this.#keptNames.size > 0 ? now?.record.object : undefined;
+        if (pod && awaitedImages(pod).some((name) => this.#keptNames.has(name)))
+          this.#schedule([pod.spec?.nodeName ?? '']);
+      },
+      ['pods'],
+    );
+    // Not retry(): it also repeats after a success.
+    while (!stopped.aborted && !this.#isDenied) {
+      const names = new Set([...view.all('nodes')].map(({ record }) => record.object.metadata.name));
+      for (const name of this.#states.keys()) if (!names.has(name)) this.#states.delete(name);
+      const catalog = names.size > 0 && (await this.#store.catalog().catch((error) => this.#report(error)));
+      if (catalog && catalog.images.length > 0) this.#schedule(names);
+      await backgroundOf(world.clock).sleep(ROUND_MS, stopped);
+    }
+  }
+
+  #schedule(names: Iterable<string>): void {
+    if (this.#host.stopped.aborted || this.#isDenied) return;
+    for (const name of names) this.#due.add(name);
+    for (const name of this.#due) {
+      if (this.#busy.size >= NODES_AT_ONCE) return;
+      if (this.#busy.has(name)) continue;
+      this.#due.delete(name);
+      this.#busy.add(name);
+      void this.#serve(name)
+        .catch((error: unknown) => this.#report(error))
+        .finally(() => {
+          this.#busy.delete(name);
+          this.#schedule([]);
+        });
+    }
+  }
+
+  #report(error: unknown): undefined {
+    const { message } = error as Error;
+    // NATS logs each request that it denies.
+    this.#isDenied = hasCode(error, 'FORBIDDEN');
+    if (message !== this.#problem && !this.#host.stopped.aborted)
+      this.#host.world.trace.log(this.#isDenied ? 'info' : 'warn', 'cannot deliver kept images', { message });
+    this.#problem = message;
+  }
+
+  /** Sends one image, and then comes again, because a pod may now wait for another. */
+  async #serve(name: string): Promise<void> {
+    const { view } = this.#host;
+    const node = view.get(actorKey({ plural: 'nodes', namespace: '', name }))?.record.object as
+      | Node
+      | undefined;
+    if (
+      !node ||
+      readyOf(node)?.status !== 'True' ||
+      !this.#host.owns({ plural: 'nodes', namespace: '', name })
+    )
+      return;
+    const catalog = await this.#store.catalog();
+    this.#keptNames = new Set(catalog.images.map((image) => image.name));
+    const images = imagesFor(catalog, node);
+    if (images.length === 0) return;
+    const state = this.#stateOf(node, images);
+    const next = await this.#nextImage(node, images, state);
+    if (!next) return;
+    const together = images.filter(({ id }) => id === next.id);
+    await this.#deliver(node, together, state);
+    this.#due.add(name);
+  }
+
+  #stateOf(node: Node, images: readonly KeptImage[]): NodeState {
+    const life = lifeOf(node);
+    const before = this.#states.get(node.metadata.name);
+    const known = (key: string) => (before?.life === life ? before.deliveries.get(key) : undefined);
+    const deliveries = new Map(
+      images.map(keyOf).map((key) => [key, known(key) ?? { attempts: 0, retryAt: 0 }]),
+    );
+    const state = { life, deliveries, overwritten: before?.overwritten ?? new Set<string>() };
+    this.#states.set(node.metadata.name, state);
+    return state;
+  }
+
+  async #nextImage(
+    node: Node,
+    images: readonly KeptImage[],
+    state: NodeState,
+  ): Promise<KeptImage | undefined> {
+    const { view, world } = this.#host;
+    const found = await partsOnNode(this.#open, node, { names: images.map(({ name }) => name), layers: [] });
+    const present = found && new Set(found.names);
+    const ranked = images.map((image) => {
+      const pods = podsNaming(view, image.name, node.metadata.name);
+      return {
+        image,
+        pods: pods.length,
+        isAwaited: pods.some((pod) => awaitedImages(pod).includes(image.name)),
+      };
+    });
+    ranked.sort((a, b) => Math.sign(b.pods) - Math.sign(a.pods) || b.image.order - a.image.order);
+    for (const { image, pods, isAwaited } of ranked) {
+      const delivery = state.deliveries.get(keyOf(image))!;
+      delivery.hasReceipt ||= await this.#store.hasReceipt('node', image, node);
+      const isAbsent = present ? !present.has(image.name) : isAwaited;
+      if (delivery.hasReceipt && !isAbsent && !state.overwritten.has(image.name)) {
+        if (present) Object.assign(delivery, { attempts: 0, retryAt: 0 });
+      } else if (world.clock.monotonic() >= delivery.retryAt) {
+        if (pods > 0 || !(await this.#store.hasReceipt('removed', image, node))) return image;
+      }
+    }
+    return undefined;
+  }
+
+  /** The images have the same ID. */
+  async #deliver(
+    node: Node,
+    images: readonly KeptImage[],
+    { deliveries, overwritten }: NodeState,
+  ): Promise<void> {
+    const { world, stopped } = this.#host;
+    const names = images.map(({ name }) => name);
+    const failure = await this.#send(node, images).catch((error: Error) => error);
+    if (stopped.aborted) return;
+    for (const delivery of images.map((image) => deliveries.get(keyOf(image))!)) {
+      delivery.retryAt = world.clock.monotonic() + backOff(delivery.attempts, ROUND_MS / 2, MAX_RETRY_MS);
+      delivery.attempts += 1;
+    }
+    if (failure) {
+      const advice = hasCode(failure, 'GONE') ? '. Run "troupe image import" again' : '';
+      const message = `Failed to import ${names.join(', ')}: ${failure.message}${advice}`;
+      return this.#record(node, 'Warning', 'ImageImportFailed', message);
+    }
+    this.#record(node, 'Normal', 'ImageImported', `Imported ${names.join(', ')}`);
+    const catalog = await this.#store.catalog();
+    const current = new Set(imagesFor(catalog, node).map(keyOf));
+    for (const image of images)
+      if (current.has(keyOf(image))) overwritten.delete(image.name);
+      else overwritten.add(image.name);
+    if (catalog.images.some(({ id }) => id === images[0]!.id))
+      await this.#store.addReceipt('node', images[0]!, node);
+  }
+
+  async #send(node: Node, images: readonly KeptImage[]): Promise<undefined> {
+    for (const { name, architectures, problem } of images) {
+      if (!architectures.some((one) => runsOn(one, node))) throw wrongArchitecture(name, architectures, node);
+      if (problem) throw new TroupeError('GONE', problem);
+    }
+    const { name, platforms, copies } = images[0]!;
+    const names = images.map((image) => image.name);
+    if (platforms) await sendImages(this.#open, node, [{ name, platforms }], this.#store.blobs(copies));
+    else
+      await sendArchive(
+        this.#open,
+        node,
+        { images: names },
+        withOnly(names, this.#store.read(copies.archive!)),
+      );
+  }
+
+  #record(
+    { metadata: { name, uid = '' } }: Node,
+    type: 'Normal' | 'Warning',
+    reason: string,
+    message: string,
+  ): void {
+    this.#host.recorder.record(
+      { apiVersion: 'v1', kind: 'Node', namespace: '', name, uid },
+      { type, reason, message },
+    );
+  }
+}
+
+function lifeOf(node: Node): string {
+  const { status, lastTransitionTime } = readyOf(node) ?? {};
+  return String([node.metadata.uid, computerOf(node), status, lastTransitionTime]);
+}

@@ -1,0 +1,323 @@
+// The JetStream stream that keeps imported images for the nodes that lack them. Images share the layers that they have
+// in common. Its subjects, below `images.<id>`:
+//
+//   chunk          the bytes of a blob, or of a whole archive
+//   image          an image, with the IDs of its blobs. Only this says that a blob has been verified.
+//   archive        the description of a whole archive, of which the last one counts
+//   node.<uid>     the node has had the image
+//   removed.<uid>  a user has removed the image from the node
+//   claim          an import or a removal in progress
+//   lock           a host is deciding what to add or delete
+
+import type { ReadBlobs } from '../../client/images/nodes.ts';
+import { decode, encode } from '../../messaging/envelope.ts';
+import { toToken } from '../../messaging/identity.ts';
+import { createFitted, fittingBytes } from '../../messaging/nats/account-limits.ts';
+import { readAccount } from '../../messaging/nats/account-quota.ts';
+import {
+  type ApiError,
+  fromJetStreamError,
+  JetStreamError,
+  JS_ERROR,
+} from '../../messaging/nats/jetstream-errors.ts';
+import type { AccountInfo, StreamInfo } from '../../messaging/nats/stream-api.ts';
+import type { Bus, Clock, Headers, Random, World } from '../../messaging/ports.ts';
+import { onCodes, retry } from '../../messaging/retry.ts';
+import { bucketsOf, imageStreamOf, type Subjects, subjectsOf } from '../../messaging/subjects.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { Node } from '../../schemas/node.ts';
+import {
+  type Catalog,
+  type Claim,
+  type Copies,
+  type Copy,
+  IMAGE_STORE_LIMITS,
+  type KeptImage,
+} from './catalog.ts';
+import { imagesInArchive, type WholeArchive } from './whole-archives.ts';
+
+/** A claim that is not renewed, or a lock that is not released, belongs to a host that has died. */
+export const IMAGE_STORE_TIMES = { claimMs: 90_000, lockMs: 30_000 };
+/** The most of an account's free quota that the images take. */
+const QUOTA_SHARE = 1 / 4;
+/** Left for descriptions and receipts. */
+const HEADROOM_SHARE = 1 / 256;
+const MAX_CHUNK_BYTES = 512 * 1024;
+const REQUEST_MS = 30_000;
+const LOCK_RETRY_MS = 50;
+/** A whole archive that is incomplete for this long belongs to a command that was killed. */
+const ABANDONED_MS = 3_600_000;
+/** Starts the ID of a blob, and never that of a whole archive. */
+const BLOB = 'blob-';
+const CONFLICTS: readonly unknown[] = [JS_ERROR.wrongLastSequence, JS_ERROR.wrongLastSequenceConstant];
+const LOST = 'a part of it was deleted, because the disk of a NATS server was almost full';
+
+const sizing = () => ({ maxBytes: IMAGE_STORE_LIMITS.bytes, share: QUOTA_SHARE });
+
+type Receipt = 'node' | 'removed';
+
+/** A Node keeps its UID when another computer takes over its name. */
+export const computerOf = ({ status }: Node): string => status?.nodeInfo?.machineID ?? '';
+
+interface Contents {
+  /** The number of chunks, by ID. */
+  readonly chunks: ReadonlyMap<string, number>;
+  readonly images: readonly KeptImage[];
+  readonly archives: readonly WholeArchive[];
+  readonly claims: readonly (Claim & { readonly at: number })[];
+}
+
+/** Errors: those of the bus, and of JetStream. */
+export class ImageStore {
+  readonly name: string;
+  readonly #bus: Bus;
+  readonly #clock: Clock;
+  readonly #random: Random;
+  readonly #cluster: string;
+  readonly #subjects: Subjects;
+  #last: (Contents & { readonly version: string }) | undefined;
+
+  constructor({ bus, clock, random }: Pick<World, 'bus' | 'clock' | 'random'>, cluster: string) {
+    this.name = imageStreamOf(cluster);
+    this.#bus = bus;
+    this.#clock = clock;
+    this.#random = random;
+    this.#cluster = cluster;
+    this.#subjects = subjectsOf(cluster);
+  }
+
+  /** Undefined if nothing is kept. */
+  info(stream = this.name): Promise<StreamInfo | undefined> {
+    return this.#request(`$JS.API.STREAM.INFO.${stream}`, encode({}));
+  }
+
+  /** Creates the stream, with as many replicas as the objects have. It reserves no space unless the account insists. */
+  async ensure(): Promise<StreamInfo> {
+    const existing = await this.info();
+    if (existing) return existing;
+    const objects = await this.info(`KV_${bucketsOf(this.#cluster).objects}`);
+    const storage = { storage: 'file', num_replicas: objects?.config.num_replicas ?? 1 } as const;
+    const config = {
+      name: this.name,
+      subjects: [this.#subjects.image('*', '>')],
+      discard: 'new',
+      ...storage,
+    };
+    const create = async (fitted: object) =>
+      (await this.#request<StreamInfo>(`$JS.API.STREAM.CREATE.${this.name}`, encode(fitted)))!;
+    return createFitted(config, { sizing: sizing(), account: () => this.#account(), create });
+  }
+
+  /** The room for all images. */
+  async limitBytes(): Promise<number> {
+    const { config = {}, state } = (await this.info()) ?? {};
+    const reserved = Number((config as { max_bytes?: number }).max_bytes);
+    const fitting = async () => (state?.bytes ?? 0) + fittingBytes(config, await this.#account(), sizing());
+    const bytes = reserved > 0 ? reserved : Math.min(IMAGE_STORE_LIMITS.bytes, await fitting());
+    return Math.floor(bytes * (1 - HEADROOM_SHARE));
+  }
+
+  async catalog(): Promise<Catalog> {
+    const { chunks, images, archives, claims } = await this.#contents();
+    const isWhole = (copy: Copy) => (chunks.get(copy.id) ?? 0) === copy.chunks;
+    const all = [...archives.flatMap((one) => imagesInArchive(one, this.#chunkBytes)), ...images];
+    return {
+      images: all
+        .map((image) => (Object.values(image.copies).every(isWhole) ? image : { ...image, problem: LOST }))
+        .sort((a, b) => a.order - b.order),
+      claims: claims.filter((claim) => this.#isLive(claim)),
+      isWhole,
+    };
+  }
+
+  /** Runs short work that no other host's may overlap: all that adds a claim or an image, or deletes something. */
+  async exclusively<T>(work: () => Promise<T>): Promise<T> {
+    const subject = this.#subjects.image('store', 'lock');
+    const clock = this.#clock;
+    const { lockMs } = IMAGE_STORE_TIMES;
+    let holder = { seq: 0, since: 0 };
+    const policy = { clock, delayMs: LOCK_RETRY_MS, withinMs: 3 * lockMs, retryIf: onCodes('CONFLICT') };
+    const own = await retry(policy, undefined, async (attempt) => {
+      const seq = attempt > 0 && (await this.#get({ last_by_subj: subject }))?.seq;
+      if (seq && seq !== holder.seq) holder = { seq, since: clock.monotonic() };
+      if (seq && clock.monotonic() - holder.since >= lockMs) await this.#purge(subject, seq);
+      return this.#publish(subject, new Uint8Array(), { 'Nats-Expected-Last-Subject-Sequence': '0' });
+    });
+    try {
+      return await work();
+    } finally {
+      await this.#purge(subject, own).catch(() => {});
+    }
+  }
+
+  /** Adds or renews it. */
+  async claim(claim: Claim): Promise<void> {
+    await this.#publish(this.#subjects.image(claim.id, 'claim'), encode({ ...claim, at: this.#clock.now() }));
+  }
+
+  release({ id }: Claim): Promise<void> {
+    return this.#purge(this.#subjects.image(id, 'claim'));
+  }
+
+  newCopy(size: number): Copy {
+    return { id: BLOB + this.#random.token(12), size, chunks: Math.ceil(size / this.#chunkBytes) };
+  }
+
+  async write({ id }: Copy, content: AsyncIterable<Uint8Array>): Promise<void> {
+    const subject = this.#subjects.image(id, 'chunk');
+    for await (const chunk of inChunks(content, this.#chunkBytes)) await this.#publish(subject, chunk);
+  }
+
+  /** Errors: also `GONE` if the stream lacks a part. */
+  async *read({ id, size, chunks }: Copy): AsyncGenerator<Uint8Array> {
+    const filter = this.#subjects.image(id, 'chunk');
+    let found = 0;
+    for (let seq = 1, left = chunks; left > 0; left -= 1) {
+      const message = await this.#get({ seq, next_by_subj: filter });
+      if (!message) break;
+      found += message.data.length;
+      yield message.data;
+      seq = message.seq + 1;
+    }
+    if (found !== size)
+      throw new TroupeError('GONE', `stream ${this.name} has ${found} of ${size} bytes of it`);
+  }
+
+  blobs(copies: Copies): ReadBlobs {
+    const read = (copy: Copy) => this.read(copy);
+    return async function* (digests) {
+      for (const digest of digests)
+        yield { digest, size: copies[digest]!.size, content: read(copies[digest]!) };
+    };
+  }
+
+  /** The nodes have had the image. */
+  async add(image: Omit<KeptImage, 'id' | 'order' | 'at'>, nodes: readonly Node[]): Promise<void> {
+    const kept = { ...image, id: this.#random.token(12), at: this.#clock.now() };
+    await this.#publish(this.#subjects.image(kept.id, 'image'), encode(kept));
+    for (const node of nodes) await this.addReceipt('node', kept, node);
+  }
+
+  /** Deletes the images with their receipts, and then all that neither an image nor a claim needs. */
+  async drop(dropped: readonly KeptImage[]): Promise<void> {
+    const { chunks, images, archives, claims } = await this.#contents();
+    const isKept = (id: string, name: string) => !dropped.some((one) => one.id === id && one.name === name);
+    const gone = images.filter(({ id, name }) => !isKept(id, name)).map(({ id }) => id);
+    for (const archive of archives) {
+      const { id, at, bytes, problem } = archive;
+      const left = archive.images.filter((name) => isKept(id, name));
+      const isAbandoned = bytes === undefined && !problem && this.#clock.now() - at > ABANDONED_MS;
+      if (left.length === 0 || isAbandoned) gone.push(id);
+      else if (left.length < archive.images.length)
+        await this.#publish(this.#subjects.image(id, 'archive'), encode({ ...archive, images: left }));
+    }
+    gone.push(...claims.filter((claim) => !this.#isLive(claim)).map(({ id }) => id));
+    const holders = [...images, ...claims].filter(({ id }) => !gone.includes(id));
+    const needed = new Set(holders.flatMap(({ copies }) => Object.values(copies).map(({ id }) => id)));
+    gone.push(...[...chunks.keys()].filter((id) => id.startsWith(BLOB) && !needed.has(id)));
+    for (const id of gone) await this.#purge(this.#subjects.image(id, '>'));
+  }
+
+  async addReceipt(receipt: Receipt, { id }: Pick<KeptImage, 'id'>, node: Node): Promise<void> {
+    await this.#publish(this.#receiptSubject(receipt, id, node), encode(computerOf(node)));
+  }
+
+  async hasReceipt(receipt: Receipt, { id }: KeptImage, node: Node): Promise<boolean> {
+    const found = await this.#get({ last_by_subj: this.#receiptSubject(receipt, id, node) });
+    return found !== undefined && decode(found.data) === computerOf(node);
+  }
+
+  /** The description of an image never changes, so each is read once. */
+  async #contents(): Promise<Contents> {
+    const versionOf = (info: StreamInfo | undefined) =>
+      String([info?.created, info?.state.last_seq, info?.state.messages]);
+    const last = this.#last;
+    if (last && last.version === versionOf(await this.info())) return last;
+    type Reply = StreamInfo & { state: { subjects?: Record<string, number> } };
+    const query = encode({ subjects_filter: this.#subjects.image('*', '*') });
+    const info = await this.#request<Reply>(`$JS.API.STREAM.INFO.${this.name}`, query);
+    const known = new Map(last?.images.map((image) => [image.id, image]));
+    const chunks = new Map<string, number>();
+    const found: Record<string, object[]> = { image: [], archive: [], claim: [] };
+    for (const [subject, count] of Object.entries(info?.state.subjects ?? {})) {
+      const [id = '', part = ''] = subject.split('.').slice(-2);
+      if (part === 'chunk') chunks.set(id, count);
+      else if (known.has(id)) found.image!.push(known.get(id)!);
+      else if (Object.hasOwn(found, part)) {
+        const message = await this.#get({ last_by_subj: subject });
+        if (message) found[part]!.push({ order: message.seq, ...(decode(message.data) as object) });
+      }
+    }
+    const contents = {
+      chunks,
+      images: found.image,
+      archives: found.archive,
+      claims: found.claim,
+    } as Contents;
+    this.#last = { ...contents, version: versionOf(info) };
+    return contents;
+  }
+
+  #isLive({ at }: { readonly at: number }): boolean {
+    return this.#clock.now() - at < IMAGE_STORE_TIMES.claimMs;
+  }
+
+  /** A chunk is read back in base64. */
+  get #chunkBytes(): number {
+    return Math.min(MAX_CHUNK_BYTES, Math.floor(this.#bus.maxPayloadBytes / 2));
+  }
+
+  #receiptSubject(receipt: Receipt, id: string, { metadata }: Node): string {
+    return this.#subjects.image(id, `${receipt}.${toToken(metadata.uid ?? '')}`);
+  }
+
+  #account(): Promise<AccountInfo | undefined> {
+    return readAccount((verb) => this.#request(`$JS.API.${verb}`, new Uint8Array()));
+  }
+
+  async #get(query: object): Promise<{ readonly seq: number; readonly data: Uint8Array } | undefined> {
+    type Reply = { message: { seq: number; data?: string } };
+    const reply = await this.#request<Reply>(`$JS.API.STREAM.MSG.GET.${this.name}`, encode(query));
+    return reply && { seq: reply.message.seq, data: Buffer.from(reply.message.data ?? '', 'base64') };
+  }
+
+  async #purge(filter: string, upTo?: number): Promise<void> {
+    await this.#request(`$JS.API.STREAM.PURGE.${this.name}`, encode({ filter, seq: upTo && upTo + 1 }));
+  }
+
+  /** Resolves to its sequence. */
+  async #publish(subject: string, data: Uint8Array, expected?: Headers): Promise<number> {
+    // Without an ID, the bus would take the acknowledgement for that of a stream that captures a request.
+    const headers = { 'Nats-Msg-Id': this.#random.token(22), ...expected };
+    const ack = await this.#request<{ seq?: number }>(subject, data, headers);
+    if (!ack?.seq) throw new TroupeError('UNAVAILABLE', `stream ${this.name} did not acknowledge a message`);
+    return ack.seq;
+  }
+
+  /** Undefined if the stream or message does not exist. */
+  async #request<T>(subject: string, data: Uint8Array, headers?: Headers): Promise<T | undefined> {
+    const reply = await this.#bus.request(subject, data, { timeoutMs: REQUEST_MS, headers });
+    const response = decode(reply.data) as (T & { error?: ApiError }) | undefined;
+    if (!response?.error) return response;
+    const code = response.error.err_code;
+    if (code === JS_ERROR.streamNotFound || code === JS_ERROR.messageNotFound) return undefined;
+    if (CONFLICTS.includes(code))
+      throw new TroupeError('CONFLICT', `other imports keep stream ${this.name} busy`);
+    throw fromJetStreamError(new JetStreamError(response.error), `stream ${this.name}`);
+  }
+}
+
+/** Each has `size` bytes, except the last. */
+async function* inChunks(content: AsyncIterable<Uint8Array>, size: number): AsyncGenerator<Uint8Array> {
+  let parts: Uint8Array[] = [];
+  let length = 0;
+  for await (const bytes of content) {
+    parts.push(bytes);
+    length += bytes.length;
+    if (length < size) continue;
+    let rest = Buffer.concat(parts);
+    for (; rest.length >= size; rest = rest.subarray(size)) yield rest.subarray(0, size);
+    [parts, length] = [[rest], rest.length];
+  }
+  if (length > 0) yield Buffer.concat(parts);
+}
