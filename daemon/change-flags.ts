@@ -69,12 +69,16 @@ export function checkCanChange(paths: StateDirectory, before: ClusterPlan, after
 /** nats-server would find this out too, but only after its clients have lost it. Errors: `SETUP`. */
 async function checkCanListen({ nats }: StateDirectory, before: ClusterPlan, after: ClusterPlan) {
   const { address = '127.0.0.1', port } = after.listen ?? {};
-  const own = [readSavedSettings(serverPaths(nats))?.port, before.leafnodePort];
-  const wanted = { '--listen': port ?? 0, '--leafnode-port': after.leafnodePort };
+  const own = [readSavedSettings(serverPaths(nats))?.port, before.leafnodePort, before.websocketListen?.port];
+  const wanted = {
+    '--listen': { address, port: port ?? 0 },
+    '--leafnode-port': after.leafnodePort && { address, port: after.leafnodePort },
+    '--websocket-listen': after.websocketListen,
+  };
   for (const [flag, one] of Object.entries(wanted)) {
-    if (one === undefined || (await isPortFree(bindAddress() ?? address, own.includes(one) ? 0 : one)))
+    if (!one || (await isPortFree(bindAddress() ?? one.address, own.includes(one.port) ? 0 : one.port)))
       continue;
-    const where = one === 0 ? address : hostPort(address, one);
+    const where = one.port === 0 ? one.address : hostPort(one.address, one.port);
     throw new TroupeError(
       'SETUP',
       `${flag}: cannot listen on ${where}: it is in use, or not on this machine`,

@@ -4,6 +4,7 @@ import { isIP } from 'node:net';
 import type { ClusterPlan } from './state/state-directory.ts';
 import { UsageError } from './usage-error.ts';
 
+export const WEBSOCKET_PORT = 8443;
 const HOST = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/;
 
 /** Parses `10.0.0.1`, `10.0.0.1:4222`, `[fd00::1]:4222` or `n1.example`. */
@@ -22,6 +23,13 @@ export function parseListenFlag(
   const port = parts[2] === undefined ? undefined : Number(parts[2]);
   if (port !== undefined && (port < 1 || port > 65_535))
     throw usageError('the port must be between 1 and 65535');
+  return { address, port };
+}
+
+/** Parses `--websocket-listen`. */
+export function parseWebsocketListen(text: string | undefined): ClusterPlan['websocketListen'] {
+  if (text === undefined) return undefined;
+  const { address, port = WEBSOCKET_PORT } = parseListenFlag(text, 'websocket-listen');
   return { address, port };
 }
 

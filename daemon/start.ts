@@ -9,6 +9,7 @@ import type { Clock, Durability } from '../messaging/ports.ts';
 import { bucketsOf } from '../messaging/subjects.ts';
 import { silentTrace } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
+import { sameJson } from '../schemas/json.ts';
 import type { Node } from '../schemas/node.ts';
 import {
   changeFlags,
@@ -32,6 +33,7 @@ import { logWarnings } from './reporting.ts';
 import { prepareRollback } from './rollback.ts';
 import { readSigningKey } from './signing/application-signing.ts';
 import { type ClusterKeyDirectory, importClusterKeys } from './signing/keys.ts';
+import { askControl } from './state/control-socket.ts';
 import { lockDirectory } from './state/directory-lock.ts';
 import { committedPlan } from './state/plan-trial.ts';
 import { checkLocation } from './state/relocation.ts';
@@ -166,19 +168,22 @@ async function changeRunning(
     if (plan.leafnodePort !== undefined) await checkCanServeLeafNodes();
   }
   const saved = usesExternalServer(plan) ? await savedServer(paths) : undefined;
-  if (external && saved && !isSameLogin(external, saved))
-    throw needsStopError(paths, '--server', 'every process is connected with the current address and login');
+  if (external && saved && !isSameConnection(external, saved))
+    throw needsStopError(paths, 'the connection to NATS', 'every process uses it');
   if (isChanged && plan.natsSigner) readSigningKey(plan.natsSigner, saved);
   await applyStoreFlags(options, previous, true);
   let supervisor = running ?? (await startSupervisor(options, previous));
   const request = { paths, clock, signal, withinMs, log: (line: string) => progress.log(line) };
   if (isChanged) await changeFlags(request, options.basedOn ?? previous, plan);
+  // The policy can have changed in its file.
+  if (plan.audit?.policyFile) await askControl(paths.control('host'), {}, signal);
   if (options.systemd) supervisor = await startSupervisor(options, plan);
   return waitUntilUp(options, plan, supervisor, running !== undefined);
 }
 
-function isSameLogin(given: NonNullable<UpOptions['external']>, saved: Context): boolean {
-  return given.server === saved.server && given.user === saved.user && given.pass === saved.pass;
+/** The system account's user comes from variables, which a later command need not have. */
+function isSameConnection({ system, ...given }: NonNullable<UpOptions['external']>, saved: Context): boolean {
+  return sameJson({ ...given, cluster: saved.cluster, system: system ?? saved.system }, saved);
 }
 
 /** The supervisor would find this out too, but only log it. Errors: `SETUP`. */
@@ -225,9 +230,10 @@ function checkPlan(
       role,
     );
   }
-  if (plan.listen && !plan.privateServer)
+  const listenFlag = plan.listen ? '--listen' : plan.websocketListen && '--websocket-listen';
+  if (listenFlag && !plan.privateServer)
     throw new UsageError(
-      '--listen applies only to a private nats-server, and this cluster uses external servers',
+      `${listenFlag} applies only to a private nats-server, and this cluster uses external servers`,
       'up',
     );
   if (previous && plan.apiOnly !== previous.apiOnly)

@@ -174,6 +174,7 @@ export const SERVER_OPTIONS = fields<Parameters<typeof server.startNatsServer>[0
   cluster: anyObject,
   syncAlways: boolean,
   leafnodePort: integer(1, 65_535),
+  websocket: hidden,
   detached: boolean,
   maintenance: boolean,
   environment: anyObject,

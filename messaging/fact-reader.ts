@@ -86,7 +86,7 @@ async function infoOf(log: FactLog): Promise<StreamInfo> {
   throw new TroupeError(
     'UNSUPPORTED',
     'this cluster does not store facts: set the option factRetention, ' +
-      'or run "troupe stop" and "troupe up --detach --fact-retention 24h"',
+      'or run "troupe up --detach --fact-retention 24h"',
   );
 }
 

@@ -95,7 +95,7 @@ async function create(
   const { id, text } = await createToken({ ...world, context }, spec);
   if (context.ca === undefined) {
     const location = directoryFlag(directory, session.io.env);
-    const fix = `run "troupe stop${location}" and "troupe up --detach --listen ADDRESS${location}"`;
+    const fix = `run "troupe up --detach --listen ADDRESS${location}"`;
     session.warn(`WARNING: the cluster is reachable only from this machine. To expose it, ${fix}`);
   }
   if (format === 'json') {

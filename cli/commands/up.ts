@@ -13,7 +13,14 @@ import {
   explicitContext,
 } from '../../daemon/context.ts';
 import type { JoinToken } from '../../daemon/join/token-text.ts';
-import { parseLeafnodePort, parseListenFlag } from '../../daemon/listen.ts';
+import {
+  parseLeafnodePort,
+  parseListenFlag,
+  parseWebsocketListen,
+  WEBSOCKET_PORT,
+} from '../../daemon/listen.ts';
+import { CLUSTER_FLAGS } from '../../daemon/members/invitation.ts';
+import { isReplicated } from '../../daemon/members/list.ts';
 import { directoryFlag } from '../../daemon/printed-command.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { type ClusterKeyDirectory, readKeyDirectory } from '../../daemon/signing/keys.ts';
@@ -27,6 +34,7 @@ import type { StoreFlags } from '../../daemon/store-settings.ts';
 import { isAlive, roleProcesses } from '../../daemon/supervision/roles.ts';
 import { checkCanInstallUnit, hasInstalledUnit } from '../../daemon/supervision/systemd-unit.ts';
 import { tracingSettings } from '../../daemon/tracing/settings.ts';
+import { inDocker } from '../../drivers/network/in-docker.ts';
 import { parseClusterName } from '../cluster-name.ts';
 import type { CommandDefinition } from '../command.ts';
 import { givenConnectionFlag } from '../connection-flags.ts';
@@ -44,13 +52,17 @@ import { declareClusterLimits } from '../up/cluster-limit-flags.ts';
 import { groupFlags } from '../up/flag-groups.ts';
 import { declareLiveness } from '../up/liveness-flags.ts';
 import { declareNodeSettings, TAINTS_UNCHANGED } from '../up/node-flags.ts';
+import { natsAddress, oldAddressWarnings } from '../up/old-address.ts';
 import { Progress } from '../up/progress.ts';
 import {
   declareSavedFlags,
   droppedLine,
   type ForgetFlags,
+  flagName,
   inheritedLine,
+  type MergedFlags,
   mergeFlags,
+  oneShotFlags,
   type SavedFlags,
 } from '../up/remembered-flags.ts';
 import { declareReplicas } from '../up/replicas.ts';
@@ -64,9 +76,11 @@ import {
   commandName,
   contextFileFlag,
   FOREGROUND_HINT,
+  HAS_NEW_FLAGS,
   memberHints,
   nextStepHints,
   nodeLine,
+  websocketLine,
 } from '../up/summary.ts';
 
 interface UpFlags extends SettingFlags, StoreFlags, ForgetFlags {
@@ -76,6 +90,7 @@ interface UpFlags extends SettingFlags, StoreFlags, ForgetFlags {
   readonly node?: string;
   readonly listen?: string;
   readonly leafnodePort?: string;
+  readonly websocketListen?: string;
   readonly join?: boolean;
   readonly tokenFile?: string;
   readonly natsKeys?: string;
@@ -116,6 +131,10 @@ function declare(on: Command): void {
     )
     .option('--leafnode-port <port>', 'accept NATS leaf nodes on this port of the --listen address')
     .option(
+      '--websocket-listen <address[:port]>',
+      `accept NATS clients in browsers on this address, over TLS (default port: ${WEBSOCKET_PORT})`,
+    )
+    .option(
       '--join',
       'join a cluster as a member, with the token from "troupe member invite" in TROUPE_TOKEN',
     )
@@ -150,27 +169,25 @@ export const command: CommandDefinition<UpFlags> = {
     const progress = new Progress(session.io.stderr, session.clock);
     const previous = committedPlan(statePaths(directory));
     const cluster = await clusterToStart(session, progress, directory, chosen);
-    const merged = mergeFlags(flags, previous);
-    if (merged.inherited.length > 0) progress.log(inheritedLine(merged.inherited));
     const wasRunning = roleProcesses(directory).length > 0;
+    // Docker repeats the container's command at each restart, which must not undo the flags that were given since.
+    const isRepeated = !wasRunning && previous?.container && previous.container === inDocker()?.container;
+    const current = isRepeated ? oneShotFlags(flags) : flags;
+    const merged = mergeFlags(current, previous);
+    if (merged.inherited.length > 0) progress.log(inheritedLine(merged.inherited));
+    const oldNats = natsAddress(statePaths(directory));
     const fixed = { directory, cluster, keys, previous, progress };
     const start = (given: UpFlags) => startFromFlags(session, { ...fixed, ...mergeFlags(given, previous) });
     const joining = token && { token, directory, flags, progress, start };
     const up = await (joining
       ? (await import('../members/join.ts')).joinAndStart(session, joining)
-      : start(flags));
-    if (flags.forget?.includes('tlsSan')) await forgetTlsSans(session, up.paths);
+      : start(current));
+    if (current.forget?.includes('tlsSan')) await forgetTlsSans(session, up.paths);
     const locationFlag = directoryFlag(directory, session.io.env);
-    const { changed } = merged;
-    if (previous && changed.includes('--node-taint')) logWarnings(progress, [TAINTS_UNCHANGED]);
     const { env } = session.io;
     const command = commandName(process.argv, process.cwd());
     const context = contextFileFlag(up, defaultStateDirectory(DEFAULT_CLUSTER, env));
-    const word = !up.wasAlreadyUp ? 'is up' : changed.length > 0 ? 'has the new flags' : 'is already up';
-    session.print(`cluster "${up.plan.cluster}" ${word}: ${up.paths.directory}`);
-    session.print(nodeLine(up.node));
-    session.print(`durability: ${up.durability}`);
-    if (merged.dropped.length > 0) session.print(droppedLine(merged.dropped));
+    await printSummary(session, up, { merged, previous, oldNats, progress });
     const tracing = tracingSettings(env);
     logWarnings(progress, [...up.warnings, ...scheduleWarnings(up.plan.backups), ...tracing.warnings]);
     if (wasRunning && tracing.exporter)
@@ -196,6 +213,32 @@ export const command: CommandDefinition<UpFlags> = {
     }
   },
 };
+
+interface Change {
+  readonly merged: MergedFlags<unknown>;
+  readonly previous: ClusterPlan | undefined;
+  /** The address that the private nats-server had. */
+  readonly oldNats: string | undefined;
+  readonly progress: Progress;
+}
+
+async function printSummary(session: Session, up: StartedCluster, change: Change): Promise<void> {
+  const { merged, previous, oldNats, progress } = change;
+  const { changed, dropped } = merged;
+  const word = !up.wasAlreadyUp ? 'is up' : changed.length > 0 ? HAS_NEW_FLAGS : 'is already up';
+  session.print(`cluster "${up.plan.cluster}" ${word}: ${up.paths.directory}`);
+  session.print(nodeLine(up.node));
+  session.print(`durability: ${up.durability}`);
+  const websocket = websocketLine(up);
+  if (websocket) session.print(websocket);
+  if (dropped.length > 0) session.print(droppedLine(dropped));
+  if (!previous || changed.length === 0) return;
+  if (changed.includes('--node-taint')) logWarnings(progress, [TAINTS_UNCHANGED]);
+  const shared = CLUSTER_FLAGS.map(flagName).filter((flag) => changed.includes(flag));
+  if (shared.length > 0 && !previous.joined && isReplicated(up.paths.nats))
+    logWarnings(progress, [`give the same ${shared.join(', ')} to the other members, one at a time`]);
+  logWarnings(progress, await oldAddressWarnings(session, up, previous, oldNats));
+}
 
 async function supervise({ clock, io }: Session, directory: string): Promise<number> {
   const { runSupervisor } = await import('../../daemon/supervision/supervisor.ts');
@@ -241,6 +284,7 @@ async function joinToken(
     );
   await checkRuntime(parseSettings(flags, 'up', parseRuntime(flags.runtime), undefined, flags.directory));
   parseLeafnodePort(flags.leafnodePort, {});
+  parseWebsocketListen(flags.websocketListen);
   if (!hasJoinToken(flags, io))
     throw new UsageError('--join needs a token: TROUPE_TOKEN or --token-file', 'up');
   const token = await readJoinToken(flags, io, 'up');
@@ -296,6 +340,8 @@ async function startFromFlags(session: Session, given: StartOptions): Promise<St
     ...(flags.apiOnly && { apiOnly: true as const }),
     listen,
     leafnodePort,
+    websocketListen: parseWebsocketListen(flags.websocketListen),
+    container: inDocker()?.container,
     flags: given.saved,
   };
   await checkRuntime(settings);

@@ -62,6 +62,7 @@ export const REFUSED_FLAGS: Readonly<Record<string, Readonly<Record<string, stri
     join: SEVERAL_MACHINES,
     tokenFile: SEVERAL_MACHINES,
     leafnodePort: 'leaf nodes cannot reach its container, so run the image yourself',
+    websocketListen: 'browsers cannot reach its container, so run the image yourself',
     apiListen: 'use --publish ADDRESS:PORT:6443 and --tls-san ADDRESS',
     nodeIp: "omit it, since Docker chooses the container's address",
     natsKeys: OWN_NATS,

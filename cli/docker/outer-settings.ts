@@ -7,14 +7,7 @@ import { UsageError } from '../errors.ts';
 import { flagName } from '../up/remembered-flags.ts';
 import { parseEngineArguments, shownEngineArgument } from './engine-arguments.ts';
 import { checkIsReadable } from './files.ts';
-import {
-  CONTAINER_FLAGS,
-  COPIED_FLAGS,
-  checkFlags,
-  MOUNTED_FLAGS,
-  mountedPaths,
-  parsePublish,
-} from './flags.ts';
+import { CONTAINER_FLAGS, COPIED_FLAGS, checkFlags, mountedPaths, parsePublish } from './flags.ts';
 import type { DockerInvocation } from './locations.ts';
 import { checkFolderExists, type Mount, mountAt, parseMounts } from './mounts.ts';
 import { type DockerRecord, readRecord, type StartSettings } from './record.ts';
@@ -110,17 +103,13 @@ function rememberedPaths(options: Options, mounts: readonly Mount[], given: Path
   return paths;
 }
 
-/** The names of the flags in which the settings differ from those of the last start. */
-export function changedFlags(record: DockerRecord, settings: StartSettings): string[] {
-  const pathOf = ({ files, mountedPaths }: StartSettings, flag: string) =>
-    files?.[flag] ?? mountedPaths?.[flag];
+/** The names of the changed flags that only a new container can have. */
+export function flagsForNewContainer(record: DockerRecord, settings: StartSettings): string[] {
   return [
     ...CONTAINER_FLAGS.filter(
       (flag) => !isDeepStrictEqual(record[FIELDS[flag]] ?? [], settings[FIELDS[flag]]),
     ),
-    ...[...COPIED_FLAGS.up!, ...MOUNTED_FLAGS.up!].filter(
-      (flag) => pathOf(record, flag) !== pathOf(settings, flag),
-    ),
+    ...COPIED_FLAGS.up!.filter((flag) => record.files?.[flag] !== settings.files?.[flag]),
   ].map(flagName);
 }
 

@@ -1,5 +1,6 @@
 // Creates the container of a cluster, and waits until `troupe up` in it is ready and this computer can reach it.
 
+import { randomUUID } from 'node:crypto';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { IN_DOCKER_VARIABLE, type InDocker } from '../../drivers/network/in-docker.ts';
 import { poll } from '../../messaging/retry.ts';
@@ -89,7 +90,7 @@ export async function runContainer(cluster: DockerCluster, run: ContainerRun): P
     ...['--log-driver=json-file', '--log-opt=max-size=10m'],
     ...[...own, ...publish].map((port) => `--publish=${port}`),
     ...variables,
-    `--env=${IN_DOCKER_VARIABLE}=${JSON.stringify(innerSettings(run))}`,
+    `--env=${IN_DOCKER_VARIABLE}=${JSON.stringify({ ...innerSettings(run), container: randomUUID() })}`,
     ...mounts.map(mountFlag),
     ...hostNameFlags(cluster, engineArguments),
     ...(await networkFlags(cluster, engineArguments)),

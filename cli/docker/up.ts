@@ -12,15 +12,15 @@ import type { Session } from '../session.ts';
 import { namesServer } from '../shared-flags/uses.ts';
 import { DROPPED, droppedLine, inheritedLine } from '../up/remembered-flags.ts';
 import { guardCleanup, withInterrupt } from '../up/signals.ts';
-import { commandName, FOREGROUND_HINT, nextStepHints } from '../up/summary.ts';
+import { commandName, FOREGROUND_HINT, HAS_NEW_FLAGS, nextStepHints } from '../up/summary.ts';
 import { copyCredentials, natsResponds } from './access.ts';
 import type { DockerCluster } from './cluster.ts';
 import { eachLine } from './engine.ts';
-import { COPIED_FLAGS, MOUNTED_FLAGS, OWN_NATS, refusal } from './flags.ts';
+import { OWN_NATS, refusal } from './flags.ts';
 import { ensureImage } from './image.ts';
 import type { DockerInvocation } from './locations.ts';
 import { withCluster } from './open.ts';
-import { changedFlags, defaultPoolOf, outerSettings } from './outer-settings.ts';
+import { defaultPoolOf, flagsForNewContainer, outerSettings } from './outer-settings.ts';
 import { readRecord } from './record.ts';
 import { extraAuthorities } from './settings-files.ts';
 import {
@@ -35,6 +35,7 @@ const POLL_MS = 300;
 
 /** The command in the container lists the values that it has dropped of its own flags. */
 const isDroppedLine = (text: string): boolean => text.startsWith(DROPPED);
+const isChangedLine = (text: string): boolean => text.startsWith('cluster ') && text.includes(HAS_NEW_FLAGS);
 
 export async function up(session: Session, line: DockerInvocation): Promise<number> {
   const { directory, env } = line;
@@ -45,25 +46,26 @@ export async function up(session: Session, line: DockerInvocation): Promise<numb
   if (!withinMs || withinMs <= 0)
     throw new UsageError(`invalid --wait "${flags.wait}": use a duration such as 30s`, 'up');
   if (inherited.length > 0) session.warn(inheritedLine(inherited));
-  const startOrDescribe = async (cluster: DockerCluster) => {
+  const startOrChange = async (cluster: DockerCluster) => {
     const image = await ensureImage(cluster.engine, cluster.options);
     const wasUp = await isUp(cluster, withinMs);
     const settings = { ...outer, image, flags, defaultPool: defaultPoolOf(cluster.record) };
-    const summary = await (wasUp ? describeRunning : start)(cluster, settings);
+    const summary = await (wasUp ? changeRunning : start)(cluster, settings);
     await restartWithDocker(cluster);
     return { cluster, wasUp, summary };
   };
-  const { cluster, wasUp, summary } = await withCluster(session, line, startOrDescribe, outer.mounts);
-  session.print(`cluster "${cluster.record.cluster}" is ${wasUp ? 'already up' : 'up'}: ${directory}`);
+  const { cluster, wasUp, summary } = await withCluster(session, line, startOrChange, outer.mounts);
+  const word = !wasUp ? 'is up' : summary.some(isChangedLine) ? HAS_NEW_FLAGS : 'is already up';
+  session.print(`cluster "${cluster.record.cluster}" ${word}: ${directory}`);
   session.print(`${cluster.engine.program}: privileged container and volume ${cluster.name}`);
-  for (const text of summary) if (!isDroppedLine(text)) session.print(text);
+  for (const text of summary) if (!isDroppedLine(text) && !isChangedLine(text)) session.print(text);
   for (const port of cluster.record.publish ?? [])
     session.print(`published: ${port.replace(/:(?=\d+\/)/, ' to port ')}`);
   for (const { local, path, isReadOnly } of cluster.record.mounts ?? [])
     session.print(`mounted: ${local} at ${path}${isReadOnly ? ', read-only' : ''}`);
-  if (wasUp) return 0;
   const allDropped = [...dropped, ...summary.filter(isDroppedLine).map((text) => text.slice(DROPPED.length))];
   if (allDropped.length > 0) session.print(droppedLine(allDropped));
+  if (wasUp) return 0;
   const command = commandName(process.argv, process.cwd());
   const hints = nextStepHints(command, contextFlag(directory, env), statePaths(directory), cluster.location);
   for (const text of hints) session.print(text);
@@ -103,21 +105,23 @@ async function start(cluster: DockerCluster, settings: ContainerSettings): Promi
   return [...summary, ...first.filter(isDroppedLine)];
 }
 
-/** Changes nothing in the container, and warns about each setting that would. */
-async function describeRunning(cluster: DockerCluster, settings: ContainerSettings): Promise<string[]> {
+/** Applies the flags in the running container. Errors: `SETUP` if one of them needs a new container. */
+async function changeRunning(cluster: DockerCluster, settings: ContainerSettings): Promise<string[]> {
   const { record, options } = cluster;
+  const stop = `run "troupe stop${cluster.location}" first, which also stops the pods`;
+  const refused = flagsForNewContainer(record, settings);
+  if (refused.length > 0)
+    throw new TroupeError(
+      'SETUP',
+      `no flag was changed, because a new container is needed for ${refused.join(', ')}: ${stop}`,
+    );
   const authorities = extraAuthorities(options.env)?.path ?? '';
   const trusted = await cluster.engine.call(['exec', cluster.name, 'sh', '-c', 'echo $NODE_EXTRA_CA_CERTS']);
   const changed = [
     ...(record.image === settings.image ? [] : ['this version of Troupe']),
-    ...changedFlags(record, settings),
-    ...(settings.flags.encryptionKeyFile ? ['--encryption-key-file'] : []),
     ...(trusted.includes(authorities) ? [] : ['NODE_EXTRA_CA_CERTS']),
   ];
-  // The container may lack the files and mounts of new paths.
-  const paths = [...COPIED_FLAGS.up!, ...MOUNTED_FLAGS.up!];
-  const flags = Object.fromEntries(Object.entries(settings.flags).filter(([flag]) => !paths.includes(flag)));
-  const command = cluster.innerCommand('up', ['--detach', ...upFlags(cluster, { ...record, flags })]);
+  const command = cluster.innerCommand('up', ['--detach', ...upFlags(cluster, settings)]);
   const summary: string[] = [];
   const code = await cluster.engine.stream(['exec', cluster.name, ...command], {
     stdout: eachLine((text) => summary.push(text)),
@@ -125,12 +129,11 @@ async function describeRunning(cluster: DockerCluster, settings: ContainerSettin
     signal: options.signal,
   });
   if (changed.length > 0)
-    logWarnings(options.progress, [
-      `not applied to the running container: ${changed.join(', ')}. Run "troupe stop${cluster.location}" first.`,
-    ]);
+    logWarnings(options.progress, [`a new container is needed for ${changed.join(', ')}: ${stop}`]);
   if (code !== 0) throw new AlreadyReportedError();
+  cluster.update({ mountedPaths: settings.mountedPaths });
   await copyCredentials(cluster, record.ports!);
-  return summary.filter(isSummaryLine);
+  return summary.filter((text) => isSummaryLine(text) || isChangedLine(text));
 }
 
 /** Prints the container's log until Ctrl-C, and then stops it. */

@@ -28,7 +28,7 @@ export async function retentionChecks(bucket: Bucket, cluster: string): Promise<
     : warning(
         'history',
         `deleted objects are kept for ever; ${size}`,
-        'troupe stop; troupe up --detach --history-retention 1h',
+        'troupe up --detach --history-retention 1h',
       );
   const age = ageCheck(usage, retention !== undefined);
   if (canErase) return [history, age];

@@ -82,7 +82,7 @@ async function prepare(session: Session, { paths, plan }: LocalMember, flags: In
   const { clock, io } = session;
   if (plan.replicas !== undefined) {
     const location = directoryFlag(paths.directory, io.env);
-    const fix = `run "troupe stop${location}" and "troupe up --detach --forget replicas${location}"`;
+    const fix = `run "troupe up --detach --forget replicas${location}"`;
     throw new TroupeError('SETUP', `--replicas would keep this cluster from replicating: ${fix}`);
   }
   const given = flags.listen === undefined ? plan.listen : parseListenFlag(flags.listen, 'listen', 'member');

@@ -4,7 +4,7 @@ import type { Command, Option } from 'commander';
 /** In display order. A flag belongs to the first group that matches its name, and otherwise to the general options. */
 const GROUPS: readonly (readonly [heading: string, names: RegExp])[] = [
   ['Multi-Machine', /^(listen|api-listen|tls-san|join|token-file)$/],
-  ['NATS', /^(nats-.*|leafnode-.*|replicas)$/],
+  ['NATS', /^(nats-.*|leafnode-.*|websocket-.*|replicas)$/],
   ['Store', /^(sync-always|accept-data-loss|encryption-.*|history-.*|fact-.*)$/],
   ['Backup', /^backup-/],
   [

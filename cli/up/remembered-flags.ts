@@ -87,6 +87,12 @@ export function mergeFlags<Flags extends ForgetFlags>(
   return { flags, saved, inherited, changed: changed.map(spelled), dropped };
 }
 
+/** The flags that apply to one start. */
+export function oneShotFlags<Flags extends object>(given: Flags): Partial<Flags> {
+  const isKept = (name: string) => ONE_SHOT.has(name) && name !== 'forget';
+  return Object.fromEntries(Object.entries(given).filter(([name]) => isKept(name))) as Partial<Flags>;
+}
+
 function droppedValues(name: string, before: unknown, now: unknown): string[] {
   if (!Array.isArray(before) || !Array.isArray(now)) return [];
   const isMirror = name === 'registryMirror';

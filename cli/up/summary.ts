@@ -3,10 +3,14 @@ import { basename, relative } from 'node:path';
 import { shellWord } from '../../daemon/printed-command.ts';
 import type { StartedCluster } from '../../daemon/start.ts';
 import type { StateDirectory } from '../../daemon/state/state-directory.ts';
+import { hostPort, serverPaths } from '../../messaging/nats-server/configuration.ts';
 import type { Node } from '../../schemas/node.ts';
 
 /** The last line of the summary in the foreground. `--docker` waits for it in the container's log. */
 export const FOREGROUND_HINT = 'Press Ctrl-C to stop the cluster; its data is kept.';
+
+/** What the first line says of a running cluster that was changed. */
+export const HAS_NEW_FLAGS = 'has the new flags';
 
 /** Returns the command with which the user invoked this program, for hints that can be copied. */
 export function commandName(argv: readonly string[], workingDirectory: string): string {
@@ -27,6 +31,14 @@ export function nodeLine(node: Node | undefined): string {
   const runtime = nodeInfo?.containerRuntimeVersion ?? 'unknown runtime';
   const cidr = node.spec?.podCIDR ?? 'no addresses';
   return `node ${node.metadata.name}: ${runtime}, ${capacity.cpu} cpus, ${capacity.memory} memory, pods ${cidr}`;
+}
+
+/** Undefined unless NATS accepts WebSocket clients. */
+export function websocketLine({ plan, paths }: Pick<StartedCluster, 'plan' | 'paths'>): string | undefined {
+  const { address, port } = plan.websocketListen ?? {};
+  return (
+    address && `websocket: wss://${hostPort(address, port!)}, signed by ${serverPaths(paths.nats).authority}`
+  );
 }
 
 export function nextStepHints(

@@ -11,6 +11,7 @@ import { type Context, loadContext, removeContext, saveContext } from '../contex
 import { nodeConnection } from '../node/node-connection.ts';
 import { logTails } from '../ready.ts';
 import { checkSameRuntime, supervisorPid } from '../start.ts';
+import { askControl } from '../state/control-socket.ts';
 import { lockDirectory } from '../state/directory-lock.ts';
 import { committedPlan } from '../state/plan-trial.ts';
 import { checkLocation } from '../state/relocation.ts';
@@ -102,7 +103,7 @@ async function changeRunning(
       role,
     );
   if (role === 'node' && !sameJson(connection, await loadContext(paths.connection)))
-    throw needsStopError(paths, '--server', 'the agent is connected with the current address and login');
+    throw needsStopError(paths, 'the connection to NATS', 'the agent uses it');
   if (token && !(await hasValidCredential(options, connection)))
     throw needsStopError(paths, `the credential of ${role} "${name}"`, 'its process has loaded it');
   if (token) log(`${role} "${name}" has already joined: the token is not used`);
@@ -110,6 +111,8 @@ async function changeRunning(
   const plan = { ...previous, ...options.plan };
   if (hasNewFlags(previous, plan))
     await changeFlags({ ...options, paths }, options.basedOn ?? previous, plan);
+  // The policy can have changed in its file.
+  if (plan.audit?.policyFile) await askControl(paths.control('host'), {}, options.signal);
   return { cluster: previous.cluster, isRejoin: true, wasRunning: true };
 }
 

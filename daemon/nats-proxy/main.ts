@@ -18,6 +18,7 @@ const agents = new Set<Socket>();
 
 const calls: ProxyCalls = {
   admit: (uid, credential) => proxy.admit(uid, credential),
+  expect: (servers) => proxy.expect(servers),
   release: (uid) => proxy.release(uid),
   retain: (uids) => proxy.retain(uids),
   listen: () => listeners.open(podCIDR, Number(port), (socket) => proxy.serve(socket)),

@@ -79,6 +79,8 @@ export interface NatsServerOptions {
   readonly syncAlways?: boolean;
   /** The server accepts leaf nodes on this port. By default, it accepts none. */
   readonly leafnodePort?: ConfigurationInput['leafnodePort'];
+  /** @internal The server accepts WebSocket clients at this address, over TLS. It needs the keys of `trust`. */
+  readonly websocket?: { readonly address: string; readonly port: number };
   /** If true, the server outlives this process, even if the whole process group is signalled. Default: false. */
   readonly detached?: boolean;
   /**
@@ -145,7 +147,7 @@ export async function checkCanOpen(
   checkServerVersion(paths, program, await natsServerVersion(program));
 }
 
-type Access = Pick<ConfigurationInput, 'credentials' | 'trust' | 'tls'>;
+type Access = Pick<ConfigurationInput, 'credentials' | 'trust' | 'tls' | 'websocket'>;
 
 const LOOPBACK = '127.0.0.1';
 
@@ -185,7 +187,12 @@ class PrivateServer implements NatsServer {
   }
 
   get #names(): string[] {
-    return [...new Set([this.#host, ...(this.#options.aliases ?? [])])];
+    const { aliases = [], websocket } = this.#options;
+    return [...new Set([this.#host, ...aliases, ...(websocket ? [websocket.address] : [])])];
+  }
+
+  get #hasCertificate(): boolean {
+    return !isLoopback(this.#host) || this.#options.websocket !== undefined;
   }
 
   creds(user: 'admin' | 'system' | Member): string {
@@ -194,7 +201,7 @@ class PrivateServer implements NatsServer {
 
   async renew(): Promise<boolean> {
     const { trust } = this.#options;
-    if (!trust || trust === 'issued' || isLoopback(this.#host)) return false;
+    if (!trust || trust === 'issued' || !this.#hasCertificate) return false;
     if (!(await prepareTls(this.#paths, trust.cluster, this.#names, this.#clock.now())).isNew) return false;
     sendSignal(this.pid, 'SIGHUP');
     return true;
@@ -266,9 +273,11 @@ class PrivateServer implements NatsServer {
     }
     const { cluster, members } = trust;
     const { trustConfig, admin } = await prepareTrust(this.#paths, cluster, members);
-    const tls = isLoopback(this.#host)
-      ? undefined
-      : await prepareTls(this.#paths, cluster, this.#names, this.#clock.now());
+    const files = this.#hasCertificate
+      ? await prepareTls(this.#paths, cluster, this.#names, this.#clock.now())
+      : undefined;
+    const tls = isLoopback(this.#host) ? undefined : files;
+    const { websocket } = this.#options;
     this.credentials = {
       creds: admin,
       // A rotation changes the file while the server runs.
@@ -276,7 +285,7 @@ class PrivateServer implements NatsServer {
         return tls && readFileSync(tls.authority, 'utf8');
       },
     };
-    return { trust: trustConfig, tls };
+    return { trust: trustConfig, tls, websocket: websocket && { ...websocket, tls: files! } };
   }
 
   /**

@@ -78,6 +78,8 @@ export interface ClusterPlan extends NodeConfig {
   readonly listen?: { readonly address: string; readonly port?: number };
   /** The port on which the private server accepts leaf nodes. Default: it accepts none. */
   readonly leafnodePort?: number;
+  /** The address on which the private server accepts WebSocket clients. Default: it accepts none. */
+  readonly websocketListen?: { readonly address: string; readonly port: number };
   /** The address on which the Kubernetes API is exposed. Default: loopback. */
   readonly apiListen?: { readonly address: string; readonly port?: number };
   /** The DNS names and IP addresses that this computer's host adds to the API certificates of all hosts. */
@@ -118,6 +120,8 @@ export interface ClusterPlan extends NodeConfig {
   readonly embedded?: true;
   /** The flags that the next start inherits, as typed. An embedded cluster has none. */
   readonly flags?: Readonly<Record<string, string | boolean | readonly string[]>>;
+  /** With `--docker`: the container in which the flags were given. */
+  readonly container?: string;
   /** The path of the directory when its real node last started. {@link writePlan} sets it. */
   readonly location?: string;
   /** The names of the pod network's bridge and of the pods' root control group. */

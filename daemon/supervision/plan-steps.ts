@@ -24,7 +24,7 @@ const ALL: readonly Reader[] = ['nats-server', 'host', 'node'];
 /** The parts that read each field. */
 const READERS: Readonly<Record<keyof ClusterPlan, readonly Reader[]>> = {
   ...{ cluster: ALL, node: ALL, joined: ALL, privateServer: ALL, servers: ALL, listen: ALL, apiOnly: ALL },
-  ...{ leafnodePort: SERVER, syncAlways: SERVER },
+  ...{ leafnodePort: SERVER, websocketListen: SERVER, syncAlways: SERVER },
   ...{ apiListen: HOST_LIVE, tlsSans: HOST_LIVE, audit: HOST_LIVE },
   ...{ natsSigner: HOST, replicas: HOST, liveness: HOST, historyRetention: HOST, factRetention: HOST },
   ...{ services: NONE, loadBalancerPool: HOST, clusterLimits: HOST },
@@ -34,7 +34,7 @@ const READERS: Readonly<Record<keyof ClusterPlan, readonly Reader[]>> = {
   ...{ registryMirrors: AGENT, registriesFile: AGENT, sandboxImage: AGENT, containerdConfig: AGENT },
   ...{ imageThresholds: AGENT, proxy: AGENT, disableForwardChain: AGENT, disableNetworkPolicy: AGENT },
   backups: ['backups'],
-  ...{ flags: NONE, location: NONE, embedded: NONE },
+  ...{ flags: NONE, location: NONE, container: NONE, embedded: NONE },
 };
 
 /**

@@ -2,6 +2,7 @@
 // own, with another plan.
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { announceServers } from '../../drivers/computer/nats-proxy-process.ts';
 import { poll } from '../../messaging/retry.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { saveContext } from '../context.ts';
@@ -92,7 +93,10 @@ export class RunningParts implements AsyncDisposable {
 
   async #superviseServer(plan: ClusterPlan, options: PartsOptions, onStart: (start: Promise<void>) => void) {
     const { paths, clock, log, end } = options;
-    const save = (servers: ServerAddress) => saveContexts(paths, plan, servers);
+    const save = async (servers: ServerAddress) => {
+      await saveContexts(paths, plan, servers);
+      await announceServers(paths.node, { servers: servers.url.split(','), ca: servers.ca });
+    };
     const member = new MemberSupervision({ ...options, plan, saveContexts: save });
     this.#member = member;
     const child = new SupervisedNatsServer(paths, plan, clock, log, member);

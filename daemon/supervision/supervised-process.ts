@@ -225,6 +225,7 @@ export class SupervisedNatsServer implements SupervisedProcess {
       trust: { cluster: this.#plan.cluster, members: localMembers(this.#plan) },
       syncAlways: wantsSync(this.#plan),
       leafnodePort: this.#plan.leafnodePort,
+      websocket: this.#plan.websocketListen,
       clock: this.#clock,
       ...memberOptions,
     };

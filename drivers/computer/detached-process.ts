@@ -66,7 +66,7 @@ interface Connected {
   readonly socket: Socket;
 }
 
-function pathsOf(program: DetachedProgram, { directory }: DetachedOptions) {
+function pathsOf(program: DetachedProgram, { directory }: Pick<DetachedOptions, 'directory'>) {
   const folder = join(directory, program.folder);
   return { folder, socket: join(folder, 'control.sock'), log: join(folder, 'crash.log') };
 }
@@ -117,6 +117,19 @@ export async function connectDetached(
     killOutdated: () => kill(program, outdated.splice(0), options),
     close: () => socket.destroy(),
   };
+}
+
+/** Sends a message to the process, if one runs, and waits for no reply. */
+export async function notifyDetached(
+  program: DetachedProgram,
+  options: Pick<DetachedOptions, 'directory'>,
+  message: unknown,
+): Promise<void> {
+  const socket = await connect(pathsOf(program, options).socket);
+  socket
+    ?.resume()
+    .unref()
+    .end(`${JSON.stringify(message)}\n`);
 }
 
 /** Returns a function that waits for one more reply. That is undefined once the socket has closed. */

@@ -12,6 +12,7 @@ import {
   type DetachedConnection,
   type DetachedOptions,
   type DetachedProgram,
+  notifyDetached,
   processesOf,
   removeDetached,
 } from './detached-process.ts';
@@ -42,6 +43,11 @@ export function natsProxyProcesses(bridge: string): number[] {
 
 export function removeNatsProxyProcess(options: DetachedOptions): Promise<void> {
   return removeDetached(PROXY, options);
+}
+
+/** Tells the proxy in this node's directory, if one runs, where the servers have moved. */
+export function announceServers(directory: string, ...args: Parameters<ProxyCalls['expect']>): Promise<void> {
+  return notifyDetached(PROXY, { directory }, { name: 'expect', args });
 }
 
 export interface ProxyProcessOptions extends DetachedOptions, ProxyTarget {

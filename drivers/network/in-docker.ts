@@ -4,6 +4,8 @@
 export const IN_DOCKER_VARIABLE = 'TROUPE_IN_DOCKER';
 
 export interface InDocker {
+  /** Differs for each container. */
+  readonly container?: string;
   /** Load balancers get their addresses from this pool while the user has configured none. */
   readonly defaultPool?: string;
   /** The node serves load balancers on these ports of its own addresses, each as in `80/tcp`. */

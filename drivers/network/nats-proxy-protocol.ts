@@ -9,6 +9,8 @@ export const PROXY_PORT = 10_422;
 export interface ProxyCalls {
   /** Resolves to the pod's substitute. New connections of all pods go to the servers of this credential. */
   admit(uid: string, credential: PodCredential): Promise<Omit<PodCredential, 'servers'>>;
+  /** The servers have moved. The proxy tries these too, until a credential names them. */
+  expect(servers: Pick<PodCredential, 'servers' | 'ca'>): void;
   release(uid: string): void;
   /** Releases all other pods. */
   retain(uids: readonly string[]): void;

@@ -69,6 +69,12 @@ export interface ConfigurationInput extends SavedServerSettings {
   readonly cluster?: ClusterSettings;
   /** Accepts leaf nodes on this port. Requires `trust`. */
   readonly leafnodePort?: number;
+  /** @internal Accepts WebSocket clients at this address, always over TLS. Requires `trust`. */
+  readonly websocket?: {
+    readonly address: string;
+    readonly port: number;
+    readonly tls: NonNullable<ConfigurationInput['tls']>;
+  };
   /** Set if the server uses signed credentials (JWTs). */
   readonly trust?: TrustConfig;
   /** Paths of the server's certificate, key and CA certificate, used for both clients and routes. */
@@ -211,7 +217,7 @@ ${CLIENT_PINGS}${accessText(input, paths)}jetstream {
   store_dir: ${quote(paths.store)}
   max_file_store: ${MAX_FILE_STORE}${syncText(input)}${key}
 }
-${leafnodeText(input)}${input.cluster ? clusterText(input.cluster, input) : ''}`;
+${leafnodeText(input)}${websocketText(input)}${input.cluster ? clusterText(input.cluster, input) : ''}`;
 }
 
 /** A leaf node authenticates as a user of the account, and the server applies that user's permissions to it. */
@@ -219,6 +225,13 @@ function leafnodeText({ leafnodePort, host, tls }: ConfigurationInput): string {
   if (leafnodePort === undefined) return '';
   const listen = `  listen: ${quote(hostPort(host, leafnodePort))}\n`;
   return `leafnodes {\n${listen}${tls ? `  ${tlsText(tls)}\n` : ''}}\n`;
+}
+
+/** Any origin may connect, because a page logs in with a credential of its own, and not with a cookie. */
+function websocketText({ websocket }: ConfigurationInput): string {
+  if (!websocket) return '';
+  const { address, port, tls } = websocket;
+  return `websocket {\n  listen: ${quote(hostPort(address, port))}\n  ${tlsText(tls)}\n}\n`;
 }
 
 /**

@@ -83,6 +83,8 @@ export interface CredsInfo {
   readonly inboxPrefix: string | undefined;
 }
 
+/** A WebSocket listener cannot be limited to an account, so the users of the others exclude it themselves. */
+const NO_WEBSOCKET: Partial<User> = { allowed_connection_types: ['STANDARD', 'LEAFNODE'] };
 const UNLIMITED = -1;
 const JETSTREAM = {
   mem_storage: UNLIMITED,
@@ -281,13 +283,13 @@ export function sealText(text: string, sealTo: string): { text: string; by: stri
  * it.
  */
 export function userJwt(seeds: Seeds, claims: UserClaims): Promise<string> {
-  return signedUser(claims, keysOf(seeds.account), { signer: keysOf(seeds.signer) });
+  return signedUser(claims, keysOf(seeds.account), { signer: keysOf(seeds.signer) }, NO_WEBSOCKET);
 }
 
 /** Issues a JWT for a user of the system account. */
 export function systemJwt(seeds: Seeds, claims: UserClaims): Promise<string> {
   const options = seeds.systemSigner ? { signer: keysOf(seeds.systemSigner) } : {};
-  return signedUser(claims, keysOf(seeds.system), options);
+  return signedUser(claims, keysOf(seeds.system), options, NO_WEBSOCKET);
 }
 
 /** Issues a JWT for a user of the application account. */
@@ -298,10 +300,12 @@ export function applicationJwt({ account, seed }: AccountSigner, claims: UserCla
 function signedUser(
   claims: UserClaims,
   account: KeyPair,
-  options: { signer?: KeyPair } = {},
+  options: { signer?: KeyPair },
+  limits: Partial<User> = {},
 ): Promise<string> {
   const { name, publicKey, permissions, expiresAt } = claims;
-  return encodeUser(name, userKey(publicKey), account, permissions && jwtPermissions(permissions), {
+  const user = { ...limits, ...(permissions && jwtPermissions(permissions)) };
+  return encodeUser(name, userKey(publicKey), account, user, {
     ...options,
     ...(expiresAt !== undefined && { exp: Math.ceil(expiresAt / 1_000) }),
   });

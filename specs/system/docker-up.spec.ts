@@ -201,11 +201,11 @@ describe('with Docker', () => {
   test('an upgrade keeps the data, the flags and the ports, and a stop gives a pod its grace period', async () => {
     const file = `${machine.directory}/package/dist/bin/main.js`;
     writeFileSync(file, `${readFileSync(file, 'utf8')}\n// upgraded\n`);
-    const output = await user.run(
-      `cp ${STATE}/kubeconfig saved.yaml; troupe ${UP} --publish 81 --max-replicas 9 2>&1`,
+    await user.run(`cp ${STATE}/kubeconfig saved.yaml`);
+    expect(await failure(`troupe ${UP} --publish 81 --max-replicas 9`)).toContain(
+      'no flag was changed, because a new container is needed for --publish: run "troupe stop" first',
     );
-    expect(output).toContain('not applied to the running cluster: --max-replicas. Run "troupe stop" first');
-    expect(output).toContain('container: this version of Troupe, --publish. Run "troupe stop" first');
+    expect(await user.run(`troupe ${UP} 2>&1`)).toContain('a new container is needed for this version');
     await user.eventually(kube('exec deploy/web -- touch /slow'));
     await user.run('troupe stop');
     expect(await failure('troupe backup dev.backup')).toContain('is not up: run "troupe up --detach" first');
@@ -317,9 +317,9 @@ describe("behind a company's CA", () => {
         --pause-image registry.k8s.io/pause:3.6`);
     await machine.run('as-user troupe apply -f -', web('busybox'));
     await user('troupe rollout status deployment/web --timeout 2m');
-    expect(await user('NODE_EXTRA_CA_CERTS=5444.crt troupe up --detach')).not.toContain('not applied');
+    expect(await user('NODE_EXTRA_CA_CERTS=5444.crt troupe up --detach')).not.toContain('new container');
     expect(await user('NODE_EXTRA_CA_CERTS=5443.crt troupe up --detach')).toContain(
-      'not applied to the running container: NODE_EXTRA_CA_CERTS',
+      'a new container is needed for NODE_EXTRA_CA_CERTS',
     );
   });
 

@@ -62,6 +62,8 @@ export class IsolationProxy {
   private target: Servers = { servers: [] };
   /** The servers that the last one announced, such as members that joined after the credentials were issued. */
   private announced: readonly string[] = [];
+  /** Where the servers have moved, until a credential says so. */
+  private expected: Servers | undefined;
   private lastReached: string | undefined;
   /** Set while no server responds. */
   private dialFailure: string | undefined;
@@ -82,6 +84,12 @@ export class IsolationProxy {
   /** New connections go to these, until the next call or admission. */
   setServers({ servers, ca, tlsFirst }: Servers): void {
     this.target = { servers, ca, tlsFirst };
+    if (this.expected?.servers.every((url) => servers.includes(url))) this.expected = undefined;
+  }
+
+  /** Lets pods reconnect to servers that have moved, before an agent and a host have issued new credentials. */
+  expect(servers: Servers): void {
+    this.expected = servers;
   }
 
   /** Closes, in a pause of their traffic, the pod's connections that had logged in by `openAt`, an epoch time. */
@@ -209,11 +217,12 @@ export class IsolationProxy {
 
   /** Starts with the server that responded last, since a client waits only seconds. A string is the failure. */
   private async dial(): Promise<Upstream | string> {
-    const known = [...this.target.servers, ...this.announced];
+    const { target, expected } = this;
+    const known = [...(expected?.servers ?? []), ...target.servers, ...this.announced];
     const failures: string[] = [];
     for (const url of new Set([...known.filter((one) => one === this.lastReached), ...known])) {
       try {
-        const upstream = await dialServer(url, this.target);
+        const upstream = await dialServer(url, expected?.servers.includes(url) ? expected : target);
         this.lastReached = url;
         this.dialFailure = undefined;
         return upstream;
