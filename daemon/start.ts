@@ -216,7 +216,8 @@ function usesUnit({ systemd, directory }: UpOptions): boolean {
   return systemd || hasInstalledUnit(statePaths(directory).directory);
 }
 
-function checkPlan(
+/** Exported for its spec. Errors: a UsageError. */
+export function checkPlan(
   { directory }: StateDirectory,
   plan: ClusterPlan,
   previous: ClusterPlan | undefined,

@@ -26,7 +26,12 @@ import { logWarnings } from '../../daemon/reporting.ts';
 import { type ClusterKeyDirectory, readKeyDirectory } from '../../daemon/signing/keys.ts';
 import { bringUp, type StartedCluster } from '../../daemon/start.ts';
 import { committedPlan } from '../../daemon/state/plan-trial.ts';
-import { type ClusterPlan, readPlan, statePaths } from '../../daemon/state/state-directory.ts';
+import {
+  type ClusterPlan,
+  type PlanSettings,
+  readPlan,
+  statePaths,
+} from '../../daemon/state/state-directory.ts';
 import { scheduleWarnings } from '../../daemon/store/backup-schedule.ts';
 import { storedCluster } from '../../daemon/store/checkpoint.ts';
 import { readRepositoryConfig } from '../../daemon/store/repository/config.ts';
@@ -325,28 +330,35 @@ async function startFromFlags(session: Session, given: StartOptions): Promise<St
   if (!withinMs || withinMs <= 0)
     throw new UsageError(`invalid --wait "${flags.wait}": use a duration such as 30s`, 'up');
   const { node, systemd } = flags;
-  const listen = flags.listen === undefined ? undefined : parseListenFlag(flags.listen);
-  if (flags.apiOnly && (flags.runtime || flags.criSocket || listen || keys || external))
+  if (flags.apiOnly && (flags.runtime || flags.criSocket || flags.listen || keys || external))
     throw new UsageError(
       '--api-only cannot be combined with --runtime, --cri-socket, --listen, --server or --nats-keys',
       'up',
     );
   if (keys && external)
     throw new UsageError('--nats-keys already specifies the servers: omit --server', 'up');
-  const leafnodePort = parseLeafnodePort(flags.leafnodePort, listen);
-  const runtime = flags.apiOnly ? 'simulated' : parseRuntime(flags.runtime);
-  const settings = {
-    ...parseSettings(flags, 'up', runtime, given.previous, directory),
-    ...(flags.apiOnly && { apiOnly: true as const }),
-    listen,
-    leafnodePort,
-    websocketListen: parseWebsocketListen(flags.websocketListen),
-    container: inDocker()?.container,
-    flags: given.saved,
-  };
+  const settings = { ...upSettings(flags, given.previous, directory), flags: given.saved };
   await checkRuntime(settings);
   const options = { directory, cluster, node, external, keys, systemd, settings, store: flags };
   return bringUp({ ...options, basedOn: given.previous, clock, progress, withinMs, signal: io.signal });
+}
+
+/** Exported for its spec. Errors: a UsageError. */
+export function upSettings(
+  flags: UpFlags,
+  previous: ClusterPlan | undefined,
+  directory: string,
+): PlanSettings {
+  const listen = flags.listen === undefined ? undefined : parseListenFlag(flags.listen);
+  const runtime = flags.apiOnly ? 'simulated' : parseRuntime(flags.runtime);
+  return {
+    leafnodePort: parseLeafnodePort(flags.leafnodePort, listen),
+    ...parseSettings(flags, 'up', runtime, previous, directory),
+    ...(flags.apiOnly && { apiOnly: true as const }),
+    listen,
+    websocketListen: parseWebsocketListen(flags.websocketListen),
+    container: inDocker()?.container,
+  };
 }
 
 function parseRuntime(name: string | undefined): ClusterPlan['runtime'] {

@@ -2,6 +2,7 @@
 
 import { clientOf } from '../../client/index.ts';
 import { listTokens } from '../../daemon/join/tokens.ts';
+import { directoryFlag } from '../../daemon/printed-command.ts';
 import { UserCredentials } from '../../daemon/signing/user-credentials.ts';
 import type { ClusterPlan, StateDirectory } from '../../daemon/state/state-directory.ts';
 import { hostPort, readSavedSettings, serverPaths } from '../../messaging/nats-server/configuration.ts';
@@ -36,9 +37,10 @@ export async function oldAddressWarnings(
   const hasApiMoved = !sameJson(before.apiListen, plan.apiListen);
   if (!hasNatsMoved && !hasApiMoved) return [];
   const { credentials, kubeconfigs, tokens, nodes } = await issued(session, paths, plan);
+  const location = directoryFlag(paths.directory, session.io.env);
   const nats = [
     `NATS has moved from ${oldNats} to ${natsAddress(paths)}. What was issued earlier names the old address: ` +
-      'run "troupe nats context" again, and replace any copy of context.json',
+      `run "troupe nats context${location}" again, and replace any copy of context.json`,
     ...listed('credentials to create again', credentials),
     ...listed('join tokens to create again', tokens),
     ...listed('nodes that must join again, unless they still reach the old address', nodes),

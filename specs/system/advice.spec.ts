@@ -136,19 +136,18 @@ test(
 );
 
 test(
-  'the settings that need a restart',
+  'the settings that a running cluster gets',
   async () => {
     const wait = WAIT.join(' ');
     // The client does not know the state directory.
     const noFacts = await printed(`${client} facts --since 1m`);
-    await stops(m1, 'messaging/fact-reader.ts: stop', noFacts, on(m1));
     await follow('messaging/fact-reader.ts: up --detach --fact-retention 24h', noFacts, `${on(m1)} ${wait}`);
     expect(await succeeds(`${client} facts --since 1h --count 1`)).not.toBe('');
 
     const loopback = await printed(`token create ${on(m1)}`);
-    await stops(m1, 'cli/commands/token.ts: stop', loopback);
     const listen = advice.take('cli/commands/token.ts: up --detach --listen ADDRESS', loopback);
-    await succeeds(`${listen.replace('ADDRESS', m1.address)} ${wait}`);
+    const moved = await succeeds(`${listen.replace('ADDRESS', m1.address)} ${wait}`);
+    await succeeds(`${advice.take('cli/up/old-address.ts: nats context', moved)}`, { XDG_CONFIG_HOME: root });
 
     const changed = await printed(`up --detach --node-taint a=b:NoSchedule ${on(m1)}`);
     expect(
@@ -158,11 +157,10 @@ test(
         `${OPERANDS.taint!.replace('n1', 'm1')} ${client}`,
       ),
     ).toContain('tainted');
-    await stops(m1, 'cli/commands/up.ts: stop', changed);
+    await stops(m1, 'daemon/change-flags.ts: stop', await printed(`up --detach --node other ${on(m1)}`));
     await follow('cli/members/invite.ts: up --detach', await printed(`member invite ${on(m1)}`), wait);
 
     const replicas = await printed(`member invite ${on(m1)}`);
-    await stops(m1, 'cli/members/invite.ts: stop', replicas);
     await follow('cli/members/invite.ts: up --detach --forget replicas', replicas, wait);
 
     await succeeds(`backup ${root}/backup ${on(m1)}`);
@@ -183,7 +181,7 @@ test(
     const TROUPE_TOKEN = (await m1.must(['token', 'create', '--role', 'host', '--signs'])).trim();
     const join = `host join --name extra ${on(joined)} ${WAIT.join(' ')}`;
     const output = await succeeds(join, { TROUPE_TOKEN });
-    await stops(joined, 'daemon/join/start.ts: stop', await printed(join));
+    await succeeds(`stop ${on(joined)}`);
     await follow(
       'daemon/start.ts: ‹role› join',
       await printed(`up --detach ${start} ${on(joined)}`),

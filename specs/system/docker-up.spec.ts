@@ -122,7 +122,7 @@ describe('with Docker', () => {
       'cat >policy.yaml',
       '{ apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{ level: None }] }',
     );
-    const flags = `--publish 8080:30080 ${MIRROR_FLAGS} --audit-nats --audit-policy-file policy.yaml`;
+    const flags = `--publish 8080:30080 ${MIRROR_FLAGS} --max-replicas 6 --audit-nats --audit-policy-file policy.yaml`;
     const output = await user.run(`troupe ${UP} --docker ${flags} 2>&1`);
     expect(output).not.toMatch(/building|\/var\/lib\/troupe\/dev/);
     expect(output).toMatch(/^node troupe-dev: containerd.*^published: 127.0.0.1:8080 to port 30080\/tcp$/ms);
@@ -192,10 +192,17 @@ describe('with Docker', () => {
   test('after a restart of Docker, everything works again without a command', async () => {
     const startedAt = `docker inspect --format '{{.State.StartedAt}}' ${name}`;
     const before = await user.run(startedAt);
+    expect(await user.run(`troupe ${UP} --max-replicas 7 2>&1`)).toMatch(
+      /restarting the host.*has the new flags/s,
+    );
+    expect(await user.run(startedAt)).toBe(before);
     await machine.run('kill $(cat /run/docker.pid)');
     await user.eventually(`now=$(${startedAt}) && test $now != ${before}`);
     expect(await user.eventually(PAGE)).toBe(page);
     await user.eventually(`troupe get nodes && ${kube('get nodes')}`);
+    expect(await user.run(`docker exec ${name} cat /var/lib/troupe/dev/up.json`)).toContain(
+      '"maxReplicas": 7',
+    );
   });
 
   test('an upgrade keeps the data, the flags and the ports, and a stop gives a pod its grace period', async () => {
