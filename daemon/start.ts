@@ -3,6 +3,7 @@
 
 import { supports } from '../messaging/nats/features.ts';
 import { durabilityLine } from '../messaging/nats/index.ts';
+import { pickSettings } from '../messaging/nats/settings.ts';
 import { prepareDirectory } from '../messaging/nats-server/configuration.ts';
 import { setSyncAttribute } from '../messaging/nats-server/sync-attribute.ts';
 import type { Clock, Durability } from '../messaging/ports.ts';
@@ -183,7 +184,8 @@ async function changeRunning(
 
 /** The system account's user comes from variables, which a later command need not have. */
 function isSameConnection({ system, ...given }: NonNullable<UpOptions['external']>, saved: Context): boolean {
-  return sameJson({ ...given, cluster: saved.cluster, system: system ?? saved.system }, saved);
+  const settings = { server: given.server, ...pickSettings(given), system: system ?? saved.system };
+  return sameJson({ ...settings, cluster: saved.cluster }, saved);
 }
 
 /** The supervisor would find this out too, but only log it. Errors: `SETUP`. */

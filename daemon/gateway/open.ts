@@ -131,7 +131,8 @@ interface GatewayTask {
 
 async function configure(task: GatewayTask, { listen, names }: Pick<OpenGatewayOptions, 'listen' | 'names'>) {
   const { world, renewer, signal } = task;
-  renewer.names = names;
+  // Only an empty list removes the names that this host has shared.
+  renewer.names = names ?? (renewer.names && { ...renewer.names, names: [] });
   if (!task.running && !sameJson(listen, task.listen)) Object.assign(task, { listen, failure: undefined });
   await poll({ clock: world.clock, delayMs: POLL_MS }, signal, () => task.running ?? task.failure);
   if (!task.running) throw task.failure ?? new TroupeError('UNAVAILABLE', 'the host is exiting');
@@ -145,11 +146,13 @@ async function move(task: GatewayTask, running: RunningGateway): Promise<void> {
   const { paths, world, renewer, listen, signal } = task;
   const { gateway, exposure, serviceIPs } = running;
   const next = addressOf(task, true);
+  const { addresses } = renewer;
   renewer.addresses = [...new Set([next.address, running.listen?.address ?? LOOPBACK, ...serviceIPs])];
   await renewer.renew();
   const closePrevious = await gateway.moveTo(next).catch((error: unknown) => {
-    if (listen) throw error;
-    return gateway.moveTo(addressOf(task, false));
+    if (!listen) return gateway.moveTo(addressOf(task, false));
+    renewer.addresses = addresses;
+    throw error;
   });
   const wasDefault = !running.listen;
   running.listen = listen;

@@ -55,6 +55,8 @@ export async function changePlan(options: ChangeOptions, request: PlanRequest): 
     if (signal.aborted) throw new TroupeError('UNAVAILABLE', 'the supervisor is exiting');
     const problems = [(cause as Error).message];
     log(`going back to the previous flags, because ${problems[0]}`);
+    // Its loop writes some of the files.
+    if (touched.has('nats-server')) await options.parts.release('nats-server');
     restorePrevious(paths);
     const onFailure = ({ message }: Error) => void problems.push(`With the previous flags, ${message}`);
     const back = planSteps(after, before).filter(({ part }) => touched.has(part));

@@ -27,6 +27,7 @@ import { isAlive } from './roles.ts';
 import { SupervisedNatsServer, SupervisedRole } from './supervised-process.ts';
 
 const POLL_MS = 25;
+const RETRY_MS = 1_000;
 
 export interface PartsOptions extends RestartOptions {
   readonly paths: StateDirectory;
@@ -110,6 +111,8 @@ export class RunningParts implements AsyncDisposable {
       () => true,
       () => false,
     );
+    // The caller may give up this plan.
+    if (!isStarted) await clock.sleep(RETRY_MS, options.signal);
     await keepRunning(child, options, isStarted).finally(() => member.finish());
   }
 

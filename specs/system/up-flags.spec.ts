@@ -122,10 +122,10 @@ test('a flag that is refused, or whose port is in use, leaves every process and 
   const taken = `127.0.0.1:${(holder.address() as AddressInfo).port}`;
   const before = [pids(), readPlan(paths), apiUrl()];
   const refusals = {
-    [`--api-listen ${taken} --max-pods 41`]: 'the flags were not changed: cannot listen on 127.0.0.1',
+    [`--api-listen ${taken} --tls-san a.example --max-pods 41`]: 'the flags were not changed: cannot listen on 127.0.0.1',
     [`--listen ${taken}`]: `--listen: cannot listen on ${taken}`,
     [`--websocket-listen ${taken}`]: `--websocket-listen: cannot listen on ${taken}`,
-    '--listen 192.0.2.1': '--listen: cannot listen on 192.0.2.1',
+    '--listen 198.51.100.1': '--listen: cannot listen on 198.51.100.1',
     '--cluster other': '--cluster cannot change while the cluster runs',
     [`--server nats://${taken}`]: '--server cannot change while the cluster runs',
     '--cluster-cidr 10.1.0.0/16': '--cluster-cidr is fixed',
@@ -135,6 +135,7 @@ test('a flag that is refused, or whose port is in use, leaves every process and 
       expect(await up(flags, 1)).toContain(reason);
       expect([pids(), readPlan(paths), apiUrl()]).toEqual(before);
     }
+    expect(await isApiValidFor(paths.kubeconfig, 'a.example')).toBe(false);
   } finally {
     holder.close();
   }

@@ -1,6 +1,6 @@
 // What each flag does to a running computer. A flag without a row here fails the spec, so none is ignored.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import os from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { upSettings } from '../../../cli/commands/up.ts';
@@ -12,7 +12,7 @@ import { type ClusterPlan, statePaths } from '../../../daemon/state/state-direct
 import { planSteps } from '../../../daemon/supervision/plan-steps.ts';
 import { applicationSigner, newSeeds } from '../../../messaging/nats/trust.ts';
 
-const root = mkdtempSync(join(tmpdir(), 'troupe-flags-'));
+const root = mkdtempSync(join(os.tmpdir(), 'troupe-flags-'));
 const paths = statePaths(join(root, 'state'));
 afterAll(() => rmSync(root, { recursive: true }));
 
@@ -20,6 +20,13 @@ function file(name: string, text: string): string {
   writeFileSync(join(root, name), text, { mode: 0o600 });
   return join(root, name);
 }
+
+const NODE_IP = '192.0.2.1';
+// The flag must name an address of this computer.
+jest
+  .spyOn(os, 'networkInterfaces')
+  .mockReturnValue({ eth0: [{ family: 'IPv4', address: NODE_IP } as never] });
+afterAll(() => jest.restoreAllMocks());
 
 const BACKUPS = '--backup-interval 1h';
 const AUDIT = `--audit-log-path ${root}/audit.log`;
@@ -81,7 +88,7 @@ const ROWS: Record<string, readonly string[]> = {
     `--volume-directory ${root}/volumes`,
     '--secrets-on-disk',
     '--node-label zone=a',
-    '--node-ip 192.0.2.1',
+    `--node-ip ${NODE_IP}`,
     '--proxy-mode ipvs',
     '--ipvs-scheduler lc',
     '--disable-forward-chain',
