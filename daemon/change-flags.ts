@@ -19,12 +19,13 @@ const RANGE_FLAGS = {
   nodePorts: '--service-node-port-range',
 } as const;
 
-/** Two releases can derive different fields from the same flags, so the flags decide. */
+/** Two releases can derive different fields from the same flags, so the flags and the policy's file decide. */
 export function hasNewFlags(before: ClusterPlan, after: ClusterPlan): boolean {
-  const given = ({ flags, cluster, node, privateServer, servers, backups }: ClusterPlan) => [
+  const given = ({ flags, cluster, node, privateServer, servers, backups, audit }: ClusterPlan) => [
     { flags, cluster, node, privateServer },
     servers?.url,
     backups?.streams,
+    audit?.policy,
   ];
   return after.flags !== undefined && !sameJson(given(before), given(after));
 }

@@ -162,12 +162,12 @@ async function followPlan(
   let audited = first;
   const apply = async () => {
     const plan = readPlan(paths)!;
-    const log = auditSettings(plan.audit ?? {}, cluster, world);
+    const log = sameJson(plan.audit, audited) ? undefined : auditSettings(plan.audit ?? {}, cluster, world);
     const api = { listen: plan.apiListen, names: plan.tlsSans && { host: name, names: plan.tlsSans } };
     const error = !gateway && (await import('./gateway/open.ts')).missingKeysError(api);
     if (error) throw error;
     await gateway?.configure(api);
-    if (!sameJson([plan.audit, log.policy], [audited, audit!.policy])) await audit!.configure(log);
+    if (log) await audit!.configure(log);
     audited = plan.audit;
   };
   return serveControl(paths.control('host'), () => inTurn(apply)).catch(

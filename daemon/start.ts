@@ -34,7 +34,6 @@ import { logWarnings } from './reporting.ts';
 import { prepareRollback } from './rollback.ts';
 import { readSigningKey } from './signing/application-signing.ts';
 import { type ClusterKeyDirectory, importClusterKeys } from './signing/keys.ts';
-import { askControl } from './state/control-socket.ts';
 import { lockDirectory } from './state/directory-lock.ts';
 import { committedPlan } from './state/plan-trial.ts';
 import { checkLocation } from './state/relocation.ts';
@@ -176,8 +175,6 @@ async function changeRunning(
   let supervisor = running ?? (await startSupervisor(options, previous));
   const request = { paths, clock, signal, withinMs, log: (line: string) => progress.log(line) };
   if (isChanged) await changeFlags(request, options.basedOn ?? previous, plan);
-  // The policy can have changed in its file.
-  if (plan.audit?.policyFile) await askControl(paths.control('host'), {}, signal);
   if (options.systemd) supervisor = await startSupervisor(options, plan);
   return waitUntilUp(options, plan, supervisor, running !== undefined);
 }

@@ -11,7 +11,6 @@ import { type Context, loadContext, removeContext, saveContext } from '../contex
 import { nodeConnection } from '../node/node-connection.ts';
 import { logTails } from '../ready.ts';
 import { checkSameRuntime, supervisorPid } from '../start.ts';
-import { askControl } from '../state/control-socket.ts';
 import { lockDirectory } from '../state/directory-lock.ts';
 import { committedPlan } from '../state/plan-trial.ts';
 import { checkLocation } from '../state/relocation.ts';
@@ -111,8 +110,6 @@ async function changeRunning(
   const plan = { ...previous, ...options.plan };
   if (hasNewFlags(previous, plan))
     await changeFlags({ ...options, paths }, options.basedOn ?? previous, plan);
-  // The policy can have changed in its file.
-  if (plan.audit?.policyFile) await askControl(paths.control('host'), {}, options.signal);
   return { cluster: previous.cluster, isRejoin: true, wasRunning: true };
 }
 

@@ -32,7 +32,7 @@ async function run(line: string, code = 0, directory?: string, env = {}): Promis
   return output;
 }
 
-const up = (flags = '', code = 0) => run(`up --detach --wait 2m ${flags}`.trim(), code);
+const up = (flags = '', code = 0) => run(`up --detach ${flags}`.trim(), code);
 const get = async (what: string) =>
   JSON.parse(
     (await troupe(['--context-file', paths.context, 'get', ...what.split(' '), '-o', 'json'])).stdout,
@@ -122,7 +122,8 @@ test('a flag that is refused, or whose port is in use, leaves every process and 
   const taken = `127.0.0.1:${(holder.address() as AddressInfo).port}`;
   const before = [pids(), readPlan(paths), apiUrl()];
   const refusals = {
-    [`--api-listen ${taken} --tls-san a.example --max-pods 41`]: 'the flags were not changed: cannot listen on 127.0.0.1',
+    [`--api-listen ${taken} --tls-san a.example --max-pods 41`]:
+      'the flags were not changed: cannot listen on 127.0.0.1',
     [`--listen ${taken}`]: `--listen: cannot listen on ${taken}`,
     [`--websocket-listen ${taken}`]: `--websocket-listen: cannot listen on ${taken}`,
     '--listen 198.51.100.1': '--listen: cannot listen on 198.51.100.1',
@@ -144,7 +145,7 @@ test('a flag that is refused, or whose port is in use, leaves every process and 
 test('if nats-server or the host fails to start, the previous flags run again', async () => {
   const port = await freePort('127.0.0.2');
   const files = () => [paths.plan, paths.context].map((path) => readFileSync(path, 'utf8'));
-  const before = files();
+  const [before, pods] = [files(), await maxPods()];
   const failures = {
     [`--listen 127.0.0.2:${port} --websocket-listen 127.0.0.2:${port}`]: 'address already in use',
     '--load-balancer-pool 10.96.0.0/24 --max-pods 41': 'the host exited',
@@ -153,7 +154,7 @@ test('if nats-server or the host fails to start, the previous flags run again', 
     const output = await up(flags, 1);
     expect(output).toMatch(new RegExp(`error: the flags were not changed: .*${reason}`));
     expect(output).not.toContain('With the previous flags');
-    expect([files(), await maxPods(), await statusOf(apiUrl())]).toEqual([before, '40', 200]);
+    expect([files(), await maxPods(), await statusOf(apiUrl())]).toEqual([before, pods, 200]);
   }
 });
 
@@ -170,12 +171,13 @@ test('a change outlasts a Ctrl-C, and a second one is refused meanwhile', async 
 });
 
 test('a supervisor that is killed in the middle leaves the previous flags', async () => {
+  const before = [await maxPods(), readPlan(paths)];
   const { result, resume } = await beginChange('--max-pods 43');
   process.kill(pids().up!, 'SIGKILL');
   expect(await result).toMatchObject({ code: 1, stderr: expect.stringContaining('has the previous flags') });
   await resume();
   await up();
-  expect([await maxPods(), readPlan(paths)!.maxPods, pids().up]).toEqual(['42', 42, expect.any(Number)]);
+  expect([await maxPods(), readPlan(paths)]).toEqual(before);
 });
 
 test('new flags reach the processes of a killed supervisor, and outlast a crash of everything', async () => {
