@@ -36,7 +36,7 @@ async function store(host: VerbHost, wanted: Policy): Promise<void> {
   const id = { plural: `${wanted.kind.toLowerCase()}s`, namespace, name };
   const stored = view.get(keyOf(id));
   const fresh = () => (wanted.aggregationRule ? { ...wanted, rules: aggregatedRules(view, wanted) } : wanted);
-  const body = stored ? repairPatch(stored.record.object, wanted) : fresh();
+  const body = stored ? repairPatch(stored.record.object, fresh()) : fresh();
   if (!body) return;
   try {
     const sender = { from: 'host', options: stored && { resourceVersion: String(stored.revision) } };

@@ -1,4 +1,5 @@
-// The default roles and bindings. They grant the same permissions as in Kubernetes, for the kinds that Troupe serves.
+// The default roles and bindings. They grant the same permissions as in Kubernetes, for the kinds that Troupe serves,
+// and `view` also reads Troupe's JetStream objects.
 
 import {
   type PolicyRule,
@@ -9,6 +10,7 @@ import {
 } from '../../schemas/access/rbac.ts';
 import { CLIENT_SIGNER } from '../../schemas/access/signing-request.ts';
 import { ADMINISTRATORS, AUTHENTICATED } from '../../schemas/access/user.ts';
+import { JETSTREAM_GROUP } from '../../schemas/jetstream/group.ts';
 import { sameJson } from '../../schemas/json.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { FULL_AUTHORITY } from './rules.ts';
@@ -42,6 +44,7 @@ const READ_ONLY = {
   'discovery.k8s.io': 'endpointslices',
   'metrics.k8s.io': 'nodes pods',
 };
+const JETSTREAM = { [JETSTREAM_GROUP]: 'natsbuckets natsconsumers natsstreams' };
 
 function rules(verbs: string, ...tables: Record<string, string>[]): PolicyRule[] {
   return tables
@@ -160,6 +163,7 @@ export function defaultRoles(): (Role | RoleBinding)[][] {
       ...componentRoles(),
       role('system:auth-delegator', reviews('tokenreviews', 'subjectaccessreviews')),
       role('system:aggregate-to-view', [...withStatus, ...rules(READ, EDITABLE, READ_ONLY)], 'view'),
+      role('system:troupe:aggregate-to-view', rules(READ, JETSTREAM), 'view'),
       role('system:aggregate-to-edit', edit, 'edit'),
       role('system:aggregate-to-admin', admin, 'admin'),
       { ...typeAndMetadata('Role', 'extension-apiserver-authentication-reader'), rules: [reader] },
