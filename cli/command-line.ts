@@ -55,7 +55,7 @@ export function verbsOf(command: Command): [word: string, description: string][]
 /** The first argument of the commands that have no subcommands, but choose what to do by it. */
 export const ACTIONS: Readonly<Record<string, readonly string[]>> = {
   completion: ['bash', 'zsh', 'fish'],
-  create: ['configmap', 'cronjob', 'deployment', 'job', 'secret', 'service'],
+  create: ['configmap', 'cronjob', 'deployment', 'job', 'namespace', 'secret', 'service'],
   credential: ['create', 'list', 'revoke'],
   host: ['join'],
   keys: ['list', 'rotate', 'retire'],

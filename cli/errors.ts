@@ -1,6 +1,7 @@
 // Formats errors as kubectl does. They are printed on stderr, with exit code 1.
 
 import { LocalError } from '../client/local-error.ts';
+import type { Context } from '../daemon/context.ts';
 import { UsageError } from '../daemon/usage-error.ts';
 import { isStoreFull } from '../messaging/buckets.ts';
 import { parseServerUrl } from '../messaging/nats/settings.ts';
@@ -60,12 +61,16 @@ export function errorText(error: unknown): string {
 }
 
 /** Explains an UNAVAILABLE error with the cluster's address and a hint. Returns undefined for other errors. */
-export function unreachableText(cluster: string, server: string, error: unknown): string | undefined {
+export function unreachableText(
+  cluster: string,
+  server: string,
+  error: unknown,
+  context?: Context,
+): string | undefined {
   if (!hasCode(error, 'UNAVAILABLE') || isStoreFull(error)) return undefined;
-  return (
-    `The connection to the cluster "${cluster}" at ${withoutSecrets(server)} failed - is it up? ` +
-    `(troupe up)`
-  );
+  const where = context?.kubeconfig?.where;
+  const hint = where ? `can this machine reach it? The address is that of ${where}` : 'is it up? (troupe up)';
+  return `The connection to the cluster "${cluster}" at ${withoutSecrets(server)} failed - ${hint}`;
 }
 
 /** Removes credentials from a list of server URLs, so that it can be printed. */

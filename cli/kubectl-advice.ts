@@ -2,13 +2,20 @@
 import { existsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
-import { contextPath, DEFAULT_CLUSTER, defaultStateDirectory } from '../daemon/context.ts';
+import {
+  contextPath,
+  DEFAULT_CLUSTER,
+  defaultStateDirectory,
+  isKubeconfig,
+  readContextText,
+} from '../daemon/context.ts';
 import { shellWord } from '../daemon/printed-command.ts';
 import { orElse } from '../schemas/errors.ts';
 import { adminKubeconfigPath } from './access/admin-kubeconfig.ts';
 import { readCommandLine } from './command-line.ts';
 import { givenConnectionFlag } from './connection-flags.ts';
 import type { Io } from './io.ts';
+import { issuedKubeconfigs, selectsCluster } from './kubeconfig-choice.ts';
 import type { GlobalOptions } from './session.ts';
 
 const list = (...lines: string[]): string[] => lines.join(' ').split(' ');
@@ -21,7 +28,7 @@ const KUBECTL_VERBS: Readonly<Record<string, readonly string[]>> = {
   ),
   apply: list('edit-last-applied set-last-applied view-last-applied'),
   create: list(
-    'clusterrole clusterrolebinding ingress ing namespace ns poddisruptionbudget pdb priorityclass pc',
+    'clusterrole clusterrolebinding ingress ing poddisruptionbudget pdb priorityclass pc',
     'quota resourcequota role rolebinding serviceaccount sa token',
   ),
 };
@@ -76,11 +83,17 @@ function kubeconfigOf(
   // The directory of an embedded cluster has no kubeconfig.
   if (given && (directory || statSync(given, { throwIfNoEntry: false })?.isDirectory()))
     return [adminKubeconfigPath(given)].find((path) => existsSync(path));
-  if (globals.contextFile) return adminKubeconfigPath(dirname(globals.contextFile));
+  if (globals.contextFile)
+    return isKubeconfigFile(globals.contextFile)
+      ? globals.contextFile
+      : adminKubeconfigPath(dirname(globals.contextFile));
+  if (!selectsCluster(globals, env) && issuedKubeconfigs(env)) return undefined;
   const cluster = globals.cluster ?? env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
   if ((env.NATS_URL || env.NATS_CONTEXT) && !existsSync(contextPath(cluster, env))) return undefined;
   return adminKubeconfigPath(defaultStateDirectory(cluster, env));
 }
+
+const isKubeconfigFile = (path: string) => orElse(false, () => isKubeconfig(readContextText(path)));
 
 /** Quotes the words for a shell, without Troupe's own flags and with a placeholder for each secret. */
 function kubectlWords(program: Command, command: Command, words: readonly string[]): string[] {
@@ -91,7 +104,10 @@ function kubectlWords(program: Command, command: Command, words: readonly string
   for (let at = 0; at < words.length; at++) {
     const word = words[at]!;
     const flag = /^(--[^=]+|-.)/.exec(word)?.[0] ?? '';
-    const own = options.find(({ long }) => long === flag && !SHARED_FLAGS.includes(flag));
+    const own = options.find(
+      ({ short, long }) =>
+        (long === flag || (short === flag && flag.startsWith('--'))) && !SHARED_FLAGS.includes(flag),
+    );
     const isSecret = secretFlags.includes(flag);
     if (!own) printed.push(isSecret ? `${flag}=<value>` : quoted(word));
     if ((isSecret || own?.required) && word === flag) at++;

@@ -49,7 +49,7 @@ function onlyCluster(directory: string): string {
 }
 
 /** The stores in the working directory, or else beside the nearest package.json. */
-function projectStores(): string[] {
+export function projectStores(): string[] {
   let folder = process.cwd();
   const here = storesIn(folder);
   if (here.length > 0) return here;

@@ -14,6 +14,7 @@ import { type CliWorld, type GlobalOptions, Session } from './session.ts';
 import { checkSharedFlags } from './shared-flags/check.ts';
 import { unusedSharedFlags } from './shared-flags/help.ts';
 import { repeatedFlagWarnings } from './shared-flags/repeats.ts';
+import { isClientCommand } from './shared-flags/uses.ts';
 import { suggestionText } from './suggestions.ts';
 import { COMMANDS } from './table.ts';
 
@@ -149,6 +150,7 @@ async function declareProgram(
       const warnings = await checkSharedFlags(row.name, line);
       const session = new Session(world, globals, definition.takesDirectory && options.directory);
       for (const warning of [...repeats, ...warnings]) session.warn(`Warning: ${warning}`);
+      if (isClientCommand(row.name, line)) await session.prepareClient(options.directory);
       outcome.code = await runInSession(
         session,
         async () =>
@@ -179,19 +181,25 @@ function usedGlobalOptions(this: Help, command: Command): Option[] {
 
 /** Declares the shared flags, which can stand before or after a command's name. */
 function addGlobals(program: Command): void {
+  const contextFile = new Option(
+    '--context-file <path>',
+    "kubeconfig, context.json or local store's directory; also --kubeconfig",
+  );
+  // As a second name in the flags, it would widen every list of options.
+  contextFile.short = '--kubeconfig';
   program
     .addOption(new Option('--cluster <name>', 'name of the cluster (TROUPE_CLUSTER; default "dev")'))
     .addOption(
       new Option('--server <url>', 'NATS server URL (TROUPE_SERVER; NATS_URL if no cluster is up here)'),
     )
     .addOption(new Option('--user <name>', 'NATS username; set the password in TROUPE_PASSWORD'))
+    .addOption(contextFile)
     .addOption(
       new Option(
-        '--context-file <path>',
-        "file with the cluster's URL and credentials, or a local store's directory",
+        '-n, --namespace <name>',
+        'namespace of this request (default: the kubeconfig\'s, or "default")',
       ),
     )
-    .addOption(new Option('-n, --namespace <name>', 'namespace of this request (default "default")'))
     .addOption(new Option('--request-timeout <duration>', 'timeout for each request, such as 5s'));
   declareConnectionFlags(program);
 }
@@ -222,7 +230,8 @@ async function runInSession(session: Session, work: () => ReturnType<Action<unkn
     // A host that refuses a request, as for a paused actor, gives the reason itself.
     if (error instanceof TroupeError && !error.details.noResponders && (await session.isConnected()))
       throw withOneLine(error);
-    const text = session.server && unreachableText(session.cluster, session.server, error);
+    const text =
+      session.server && unreachableText(session.cluster, session.server, error, session.kubeconfig);
     if (!text) throw error;
     const local = session.localStore?.directory ?? session.embedded?.natsDirectory;
     session.warn(local ? `No program serves the actors in ${local}: start yours, and try again` : text);

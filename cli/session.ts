@@ -4,14 +4,21 @@
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Client, DEFAULT_NAMESPACE } from '../client/index.ts';
-import { type Context, type ContextChoice, chooseContext, DEFAULT_CLUSTER } from '../daemon/context.ts';
+import {
+  type Context,
+  type ContextChoice,
+  chooseContext,
+  DEFAULT_CLUSTER,
+  withoutNatsCredential,
+} from '../daemon/context.ts';
 import type { LocalStore } from '../messaging/nats-server/local-store.ts';
 import type { Bus, Clock, Store } from '../messaging/ports.ts';
 import { silentTrace } from '../messaging/system/index.ts';
-import { orElse, TroupeError } from '../schemas/errors.ts';
+import { hasCode, orElse, TroupeError } from '../schemas/errors.ts';
 import type { EmbeddedCluster } from './embedded-cluster.ts';
 import { UsageError } from './errors.ts';
 import type { Io } from './io.ts';
+import { defaultKubeconfig, kubeconfigPaths } from './kubeconfig-choice.ts';
 import { chooseLocalStore } from './local-store.ts';
 import { printableLine } from './print/printable.ts';
 import { parseDuration } from './print/time.ts';
@@ -46,6 +53,9 @@ export interface GlobalOptions extends ContextChoice {
 
 /** A script is not told of a shorter wait, such as for a host that reconnects. */
 const QUIET_WAIT_MS = 1_000;
+const MEANING_OF_USER =
+  "it is the NATS username. A command in a container runs as the pod's securityContext.runAsUser, " +
+  'and --kubeconfig selects a user of the cluster';
 
 export class Session {
   readonly io: Io;
@@ -55,6 +65,9 @@ export class Session {
   readonly #world: CliWorld;
   readonly #directory: string | undefined;
   #context: Context | undefined;
+  /** The context that `prepareClient` has read. */
+  #chosen: Context | undefined;
+  #isClient = false;
   #connection: Promise<Connection> | undefined;
   #localStore: LocalStore | undefined;
   #embedded: EmbeddedCluster | undefined;
@@ -75,13 +88,43 @@ export class Session {
     this.#world = world;
   }
 
+  /**
+   * Call before a command that is only a client of the API. It reads the file that names the cluster, since a
+   * kubeconfig also has the namespace. Errors: `SETUP`, a UsageError.
+   */
+  async prepareClient(directory?: string): Promise<void> {
+    const { globals } = this;
+    const { env } = this.io;
+    if (
+      globals.user !== undefined &&
+      env.TROUPE_PASSWORD === undefined &&
+      !globals.context &&
+      !globals.tlscert
+    )
+      throw new UsageError(`--user needs a password in TROUPE_PASSWORD: ${MEANING_OF_USER}`);
+    if (directory !== undefined) return;
+    this.#isClient = true;
+    const isFile = orElse(false, () => !statSync(globals.contextFile!).isDirectory());
+    this.#chosen = await (isFile ? chooseContext(globals, env, true) : defaultKubeconfig(globals, env));
+  }
+
+  /** Set if the command uses a kubeconfig. */
+  get kubeconfig(): Context | undefined {
+    return this.#chosen?.kubeconfig && this.#chosen;
+  }
+
   get namespace(): string {
-    return this.globals.namespace || DEFAULT_NAMESPACE;
+    return this.globals.namespace || this.#chosen?.namespace || DEFAULT_NAMESPACE;
   }
 
   /** The cluster's name for messages. Before connecting, it is taken from the flags and the environment. */
   get cluster(): string {
-    return this.#context?.cluster ?? this.globals.cluster ?? this.io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
+    return (
+      (this.#context ?? this.#chosen)?.cluster ??
+      this.globals.cluster ??
+      this.io.env.TROUPE_CLUSTER ??
+      DEFAULT_CLUSTER
+    );
   }
 
   get server(): string | undefined {
@@ -120,6 +163,7 @@ export class Session {
   async context(directory: string | undefined = this.#directory): Promise<Context> {
     const { globals, clock } = this;
     const { env } = this.io;
+    if (this.#chosen) return this.#chosen;
     const chosen = chooseLocalStore(globals, env, directory);
     if (!chosen) {
       const contextFile = globals.contextFile ?? (directory && resolve(directory, 'context.json'));
@@ -130,7 +174,12 @@ export class Session {
         if (!globals.contextFile && orElse(false, () => !statSync(contextFile, { throwIfNoEntry: false })))
           throw new TroupeError('SETUP', `no cluster runs in ${resolve(directory!)}: check --directory`);
       }
-      return chooseContext({ ...globals, contextFile }, env);
+      return chooseContext({ ...globals, contextFile }, env).catch((error) => {
+        const [path] = this.#isClient && !globals.cluster && !env.TROUPE_CLUSTER ? kubeconfigPaths(env) : [];
+        if (!path || !hasCode(error, 'UNAVAILABLE')) throw error;
+        const message = `${error.message}\nNote: ${withoutNatsCredential(path)}`;
+        throw new TroupeError(error.code, message, { details: error.details });
+      });
     }
     const { openLocalStore } = await import('../messaging/nats-server/local-store.ts');
     const opened = await openLocalStore({
@@ -162,13 +211,23 @@ export class Session {
     if (!this.#connection) {
       const requestTimeoutMs = this.#requestTimeoutMs();
       this.#context = await this.context(directory);
-      this.#connection = this.#world.connect(this.#context, {
+      this.#connection = this.#connect(this.#context, requestTimeoutMs);
+    }
+    return this.#connection;
+  }
+
+  async #connect(context: Context, requestTimeoutMs: number | undefined): Promise<Connection> {
+    try {
+      return await this.#world.connect(context, {
         requestTimeoutMs,
         onWarning: (warning) => this.warn(`Warning: ${warning}`),
         onRetry: (reason) => this.#warnWaiting(reason),
       });
+    } catch (error) {
+      if (this.globals.user === undefined || !hasCode(error, 'UNAUTHORIZED')) throw error;
+      const message = `${error.message}. Check --user: ${MEANING_OF_USER}`;
+      throw new TroupeError(error.code, message, { details: error.details, cause: error });
     }
-    return this.#connection;
   }
 
   async isConnected(): Promise<boolean> {

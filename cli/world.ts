@@ -133,6 +133,7 @@ export async function connect(context: Context, options: ConnectOptions, clock: 
   const nats = await connectNats({
     servers: server.split(','),
     ...pickSettings(context),
+    signedUser: context.signedUser,
     name: 'troupe-cli',
     clock,
     random,
@@ -141,7 +142,11 @@ export async function connect(context: Context, options: ConnectOptions, clock: 
   }).catch((error: unknown) => {
     if (!hasCode(error, 'UNAUTHORIZED') || error.details.isUnverifiedServer) throw error;
     const text = `the NATS server at ${withoutSecrets(server)} does not accept these credentials`;
-    const hint = error.details.isAnonymous ? `: ${NO_CREDENTIALS}` : '';
+    const { where, validUntil } = context.kubeconfig ?? {};
+    const reason =
+      where && `${where} is revoked, has expired (it lasts until ${validUntil}), or is of another cluster`;
+    const cause = reason ?? (error.details.isAnonymous && NO_CREDENTIALS);
+    const hint = cause ? `: ${cause}` : '';
     throw new TroupeError('UNAUTHORIZED', text + hint, { cause: error });
   });
   const { TRACEPARENT } = process.env;

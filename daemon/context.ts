@@ -1,12 +1,13 @@
 // The context file holds a cluster's connection settings. `troupe up` writes it for later commands. It contains a
 // secret or the path to one, so it is private (mode 0600 in a 0700 directory), and is rejected if other users can read
-// it.
+// it. A user's context file is a kubeconfig: see user-context.ts.
 
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { mkdir, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import {
   checkNatsSettings,
+  hasIdentity,
   MAX_SETTING_BYTES,
   mergeSettings,
   type NatsSettings,
@@ -16,6 +17,7 @@ import {
 import { writeDurably } from '../messaging/nats-server/durable-file.ts';
 import { readFileUpToSync } from '../messaging/system/read-file.ts';
 import { TroupeError } from '../schemas/errors.ts';
+import { decodeText } from '../schemas/yaml/encoding.ts';
 import { absolutePath, loadNatsContext, type NatsContext, natsEnvironment } from './nats-context.ts';
 
 /** The connection settings of a cluster. */
@@ -25,6 +27,12 @@ export interface Context extends NatsSettings {
   readonly server: string;
   /** A system account user, for NATS servers that Troupe does not manage. */
   readonly system?: { readonly user: string; readonly pass: string };
+  /** @internal The login of a kubeconfig. */
+  readonly signedUser?: { readonly jwt: string; readonly seed: string };
+  /** @internal The namespace of a kubeconfig's context. */
+  readonly namespace?: string;
+  /** @internal Describes the kubeconfig, for messages. */
+  readonly kubeconfig?: { readonly where: string; readonly validUntil?: string };
 }
 
 export const DEFAULT_CLUSTER = 'dev';
@@ -59,8 +67,11 @@ export async function removeContext(path: string): Promise<void> {
   await rm(path, { force: true });
 }
 
-/** Returns undefined if the file does not exist. Errors: `SETUP` if it is malformed or other users can read it. */
-export async function loadContext(path: string): Promise<Context | undefined> {
+/**
+ * Returns undefined if the file does not exist. With `isClient`, it can be a kubeconfig, whose mode is not checked, as
+ * in kubectl. Errors: `SETUP` if it is malformed or other users can read it.
+ */
+export async function loadContext(path: string, isClient = false): Promise<Context | undefined> {
   let text: string;
   try {
     const found = await stat(path);
@@ -69,19 +80,42 @@ export async function loadContext(path: string): Promise<Context | undefined> {
         'name the context.json in it. An embedded cluster has none, so use the result of startCluster';
       throw new TroupeError('SETUP', `the context file ${path} is a directory: ${remedy}`);
     }
+    text = readContextText(path);
+    if (isKubeconfig(text)) {
+      if (isClient) return await parseKubeconfig(text, path);
+      const remedy = "this needs the administrator's context.json, from the cluster's state directory";
+      throw new TroupeError('SETUP', `${path} is a kubeconfig: ${remedy}`);
+    }
     if ((found.mode & 0o077) !== 0) {
       throw new TroupeError('SETUP', `the context file ${path} can be read by others: chmod 600 ${path}`);
     }
-    text = readFileUpToSync(path, MAX_SETTING_BYTES).toString();
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === 'SETUP') throw error;
     if (code === 'ENOENT' || code === 'ENOTDIR') return undefined;
-    const reason = code === 'TOO_LARGE' ? message : code;
+    const reason = code === 'TOO_LARGE' || code === 'BAD_REQUEST' ? message : code;
     throw new TroupeError('SETUP', `the context file ${path} cannot be read: ${reason}`, { cause: error });
   }
   return parseContext(text, path);
 }
+
+export const isKubeconfig = (text: string): boolean =>
+  /(^|[{,])\s*["']?(contexts|current-context)["']?\s*:/m.test(text);
+
+/** Throws if the file cannot be read as text. */
+export function readContextText(path: string): string {
+  return decodeText(readFileUpToSync(path, MAX_SETTING_BYTES), path);
+}
+
+async function parseKubeconfig(text: string, path: string): Promise<Context> {
+  const found = (await import('./user-context.ts')).userContext([{ path, text }]);
+  if (!found) throw new TroupeError('SETUP', withoutNatsCredential(path));
+  return found;
+}
+
+export const withoutNatsCredential = (path: string): string =>
+  `the current context of ${path} has no NATS credential, so only kubectl can use it. ` +
+  'For troupe, ask an administrator for a file from "troupe kubeconfig create"';
 
 /** The CA certificates in a context file, which change when the CA is rotated. Undefined if it cannot be read. */
 export function savedCa(path: string): string | undefined {
@@ -137,17 +171,18 @@ export async function explicitContext(choice: ContextChoice, env: Env): Promise<
 
 /**
  * The cluster that a command addresses: flags and TROUPE_* variables first, then the local cluster's context file, then
- * NATS_URL or NATS_CONTEXT. Those come last because they are often set for other programs. Errors: `SETUP`,
- * `UNAVAILABLE` if nothing names a server.
+ * NATS_URL or NATS_CONTEXT. Those come last because they are often set for other programs. `isClient` is as for
+ * {@link loadContext}. Errors: `SETUP`, `UNAVAILABLE` if nothing names a server.
  */
-export async function chooseContext(choice: ContextChoice, env: Env): Promise<Context> {
+export async function chooseContext(choice: ContextChoice, env: Env, isClient = false): Promise<Context> {
   if (choice.contextFile && choice.context !== undefined)
     throw new TroupeError('SETUP', 'a NATS context and a context file cannot be used together');
   const explicit = choice.contextFile ? undefined : await explicitContext(choice, env);
   if (explicit) return explicit;
   const named = choice.cluster ?? env.TROUPE_CLUSTER;
   const path = choice.contextFile ?? contextPath(named ?? DEFAULT_CLUSTER, env);
-  const found = (await loadContext(path)) ?? (choice.contextFile ? undefined : await natsEnvironment(env));
+  const found =
+    (await loadContext(path, isClient)) ?? (choice.contextFile ? undefined : await natsEnvironment(env));
   if (!found) {
     if (choice.contextFile) throw new TroupeError('SETUP', `stat ${path}: no such file or directory`);
     const cluster = named ?? DEFAULT_CLUSTER;
@@ -158,7 +193,16 @@ export async function chooseContext(choice: ContextChoice, env: Env): Promise<Co
       { details: { cluster } },
     );
   }
+  if ('kubeconfig' in found) return withFlags(found as Context, choice, env);
   return withChoice({ ...found, server: env.TROUPE_SERVER || found.server }, choice, env);
+}
+
+/** Variables that are set for another cluster do not redirect a kubeconfig. A flag can replace its login. */
+function withFlags(found: Context, choice: ContextChoice, { TROUPE_PASSWORD }: Env): Context {
+  const context = { ...found, ...withChoice(found, choice, { TROUPE_PASSWORD }) };
+  return hasIdentity(context)
+    ? { ...context, signedUser: undefined, inboxPrefix: choice.inboxPrefix }
+    : context;
 }
 
 function withChoice(base: NatsContext, choice: ContextChoice, env: Env): Context {
@@ -172,6 +216,8 @@ function withChoice(base: NatsContext, choice: ContextChoice, env: Env): Context
     tlsFirst: choice.tlsfirst,
   });
   checkNatsSettings(settings);
+  if (/^https?:/i.test(choice.server ?? ''))
+    throw new TroupeError('SETUP', '--server takes a NATS URL. For the Kubernetes API, pass --kubeconfig');
   return {
     ...settings,
     pass: settings.user ? (env.TROUPE_PASSWORD ?? settings.pass) : undefined,

@@ -5,6 +5,7 @@ import type { ActorDefinition } from '../actors/resources/index.ts';
 import type { Client } from '../client/index.ts';
 import { chooseContext } from '../daemon/context.ts';
 import { connectNats, type NatsOptions } from '../messaging/nats/index.ts';
+import { hasIdentity } from '../messaging/nats/settings.ts';
 import type { Trace, World } from '../messaging/ports.ts';
 import { systemClock, systemRandom } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
@@ -29,15 +30,15 @@ import { PodConnection } from './pod/connection.ts';
 import { podIdentityFor } from './pod/identity.ts';
 import { applicationTracing } from './tracing.ts';
 
-/** Without `servers`, `context` or `connection`, the target is the cluster that the `troupe` command would use. */
+/** Without `servers`, `context` or `connection`, the target is found as by `troupe`, but KUBECONFIG is not read. */
 export interface ConnectOptions extends NatsTarget {
   /** Troupe logs to this pino-compatible logger. By default, warnings and errors go to standard error as JSON lines. */
   readonly logger?: Logger;
   /** Gets each warning of the API, such as one about an unsupported field. By default, warnings are only logged. */
   readonly onWarning?: (warning: string) => void;
   /**
-   * The client reads its settings from this `context.json`, which `troupe up --directory` writes. By default, unless
-   * you name a server, it uses its pod's identity or finds the cluster as commands do.
+   * The client reads its settings from this `context.json`, which `troupe up --directory` writes, or from a user's
+   * kubeconfig. By default, unless you name a server, it uses its pod's identity or finds the cluster as commands do.
    */
   readonly contextFile?: string;
   /** The client connects to the cluster of this name. Default: the context's cluster, or else `dev`. */
@@ -195,9 +196,12 @@ async function dial(
   if (identity) return PodConnection.open(identity, ports);
   const { servers, context, connection } = given;
   const isExplicit = (servers || context || connection) && !contextFile;
-  const local = isExplicit ? undefined : await chooseContext({ cluster, contextFile, context }, process.env);
+  const local = isExplicit
+    ? undefined
+    : await chooseContext({ cluster, contextFile, context }, process.env, true);
   const resolved = await resolveTarget(given, local);
-  return { ...(await connectNats({ ...resolved, ...ports })), cluster: resolved.cluster };
+  const signedUser = hasIdentity(given) ? undefined : local?.signedUser;
+  return { ...(await connectNats({ ...resolved, signedUser, ...ports })), cluster: resolved.cluster };
 }
 
 class ConnectedClient extends DashboardClient {

@@ -14,6 +14,8 @@ export const USER_SENDER = 'user';
 
 /** The prefix of every token that `troupe kubeconfig create` issues. */
 export const ISSUED_TOKEN_PREFIX = 'troupe_';
+/** The name of the extension that has the NATS connection of a kubeconfig's user. */
+export const NATS_EXTENSION = 'troupe.dev/nats';
 
 /** The `check` operation. The reply is the effective user of the request. */
 export interface AccessCheck {

@@ -29,7 +29,7 @@ export type Credential = {
   readonly expiresAt: number;
   /** The SHA-256 of the bearer token in a kubeconfig. */
   readonly tokenHash?: string;
-  /** The user key of a NATS credential. */
+  /** The user key of a NATS credential, or the one that is derived from the token. */
   readonly publicKey?: string;
   /** The role that was bound when the credential was issued. Without a namespace, it applies cluster-wide. */
   readonly role?: { readonly kind: string; readonly name: string; readonly namespace?: string };

@@ -19,6 +19,7 @@ import type { Session } from '../session.ts';
 import { flagName } from '../up/remembered-flags.ts';
 import { parseTtl, prepareDirectory } from './create.ts';
 import type { ServiceFlags } from './create-service.ts';
+import { warnOfLoopback } from './loopback.ts';
 
 const FLAGS = {
   publish: 'publish',
@@ -65,6 +66,7 @@ export async function createApplicationCredential(
       tls_first: tlsFirst,
     };
     session.warn(`credential "${id}" issued to "${username}", valid until ${timestamp(expiresAt)}`);
+    warnOfLoopback(session, { nats: context.url });
     session.print(write('context.json', `${JSON.stringify(context, null, 2)}\n`));
   });
 }

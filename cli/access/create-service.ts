@@ -105,7 +105,8 @@ export async function createServiceCredential(
     session.warn(
       `credential "${id}" issued to "${username}" for ${scope}, valid until ${timestamp(expiresAt)}`,
     );
-    if (nats !== undefined) return session.print(await writeNatsFiles(nats, connected.context, secret));
+    if (nats !== undefined)
+      return session.print(await writeNatsFiles(session, nats, connected.context, secret));
     session.warn(
       `Give a NATS user only these permissions, and connect with the inbox prefix ${userInbox(id)}`,
     );

@@ -2,14 +2,20 @@
 import { existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Context, saveContext } from '../../daemon/context.ts';
-import { tokenKubeconfig } from '../../daemon/gateway/kubeconfig.ts';
+import { clusterEntryOf, tokenKubeconfig } from '../../daemon/gateway/kubeconfig.ts';
 import { writePrivate } from '../../daemon/nats-server/index.ts';
-import { type CredentialRequest, UserCredentials } from '../../daemon/signing/user-credentials.ts';
+import { publicConnection } from '../../daemon/signing/application-signing.ts';
+import {
+  type CredentialRequest,
+  type Issued,
+  UserCredentials,
+} from '../../daemon/signing/user-credentials.ts';
 import { parseDuration, timestamp } from '../../schemas/time.ts';
 import { UsageError } from '../errors.ts';
 import { asAdministrator } from '../join/administrator.ts';
 import type { Session } from '../session.ts';
 import { adminKubeconfig } from './admin-kubeconfig.ts';
+import { warnOfLoopback } from './loopback.ts';
 
 export interface CreateFlags {
   readonly group?: readonly string[];
@@ -35,13 +41,29 @@ export async function createCredential(
   const admin = nats === undefined ? adminKubeconfig(directory).text : '';
   if (nats !== undefined) prepareDirectory(nats);
   await asAdministrator(session, directory, 'troupe kubeconfig', async (connected) => {
-    const { credential, secret } = await new UserCredentials(connected).issue(request);
+    const issued = await new UserCredentials(connected).issue(request);
+    const { credential, secret } = issued;
     session.warn(
       `credential "${credential.id}" issued to "${username}", valid until ${timestamp(credential.expiresAt)}`,
     );
-    if (nats !== undefined) session.print(await writeNatsFiles(nats, connected.context, secret));
-    else session.io.stdout.write(tokenKubeconfig(admin, username, secret, session.globals.namespace));
+    if (nats !== undefined) session.print(await writeNatsFiles(session, nats, connected.context, secret));
+    else printKubeconfig(session, admin, connected.context, issued);
   });
+}
+
+function printKubeconfig(session: Session, admin: string, context: Context, issued: Issued): void {
+  const { credential, secret: token, jwt } = issued;
+  const entry = clusterEntryOf(admin);
+  const { servers, ca, tlsFirst } = publicConnection(context);
+  const nats =
+    typeof jwt === 'string'
+      ? { cluster: context.cluster, server: servers.join(','), ca, tlsFirst, jwt }
+      : undefined;
+  if (jwt instanceof Error)
+    session.warn(`Warning: only kubectl can use this kubeconfig, because ${jwt.message}`);
+  warnOfLoopback(session, { nats: nats?.server, api: entry.cluster.server });
+  const user = { username: credential.username, token, namespace: session.globals.namespace, nats };
+  session.io.stdout.write(tokenKubeconfig(entry, user));
 }
 
 function parseCredentialRequest(session: Session, username: string, flags: CreateFlags): CredentialRequest {
@@ -80,6 +102,7 @@ export function prepareDirectory(path: string, flag = '--nats', command = 'kubec
 
 /** Returns the path of the context file. */
 export async function writeNatsFiles(
+  session: Session,
   directory: string,
   { cluster, server, ca }: Context,
   text: string,
@@ -89,5 +112,6 @@ export async function writeNatsFiles(
   writePrivate(creds, text);
   if (ca) writePrivate(resolve(directory, 'ca.pem'), ca);
   await saveContext(path, { cluster, server, ca, creds });
+  warnOfLoopback(session, { nats: server });
   return path;
 }

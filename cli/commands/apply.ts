@@ -106,7 +106,10 @@ export async function createGenerated(
   const output = parseOutputFormat(options.output, ['json', 'yaml', 'name']);
   const dryRun = parseDryRunMode(options.dryRun);
   const { namespace } = session.globals;
-  const object = namespace ? { ...given, metadata: { ...given.metadata, namespace } } : given;
+  const object =
+    namespace && given.kind !== 'Namespace'
+      ? { ...given, metadata: { ...given.metadata, namespace } }
+      : given;
   if (dryRun === 'client') orThrow(validate(object, { strict: true }));
   const writing = {
     namespace: session.namespace,

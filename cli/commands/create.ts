@@ -1,6 +1,5 @@
-// `troupe create`: creates objects from manifest files, or generates a ConfigMap, Secret, Service, Deployment, Job or
-// CronJob from flags.
-//
+// `troupe create`: creates objects from manifest files, or generates a Namespace, ConfigMap, Secret, Service,
+// Deployment, Job or CronJob from flags.
 import type { KubeObject } from '../../schemas/object.ts';
 import { type CommandDefinition, captureArgsAfterDash, collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
@@ -36,7 +35,7 @@ export const command: CommandDefinition<WriteCommandOptions & CreateOptions> = {
   declare(command) {
     declareWriteFlags(command)
       .usage(
-        '-f FILENAME | configmap NAME | secret (generic | tls | docker-registry) NAME | ' +
+        '-f FILENAME | (namespace | configmap) NAME | secret (generic | tls | docker-registry) NAME | ' +
           'service (clusterip | nodeport | loadbalancer | externalname) NAME | ' +
           '(deployment | job | cronjob) NAME --image=IMAGE [options] [-- COMMAND ARGS...]',
       )
@@ -72,6 +71,9 @@ export const command: CommandDefinition<WriteCommandOptions & CreateOptions> = {
           'Examples:',
           '  # Create a pod using the data in pod.yaml',
           '  troupe create -f pod.yaml',
+          '',
+          '  # Create a namespace',
+          '  troupe create namespace shop',
           '',
           '  # Create a config map from a literal and a file',
           '  troupe create configmap settings --from-literal=mode=fast --from-file=app.conf',
@@ -109,6 +111,11 @@ function findGenerator(
   word: string,
   rest: readonly string[],
 ): { generate: ObjectGenerator; names: readonly string[] } {
+  if (['namespace', 'namespaces', 'ns'].includes(word))
+    return {
+      generate: async (name) => ({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } }),
+      names: rest,
+    };
   if (['configmap', 'configmaps', 'cm'].includes(word)) return { generate: generateConfigMap, names: rest };
   if (['deployment', 'deployments', 'deploy'].includes(word))
     return { generate: async (name, options) => generateDeployment(name, options), names: rest };

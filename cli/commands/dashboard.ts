@@ -54,7 +54,7 @@ export const command: CommandDefinition<DashboardFlags> = {
 
 async function open(session: Session, flags: DashboardFlags): Promise<Dashboard> {
   const port = integerFlag('port', flags.port, 0, 65_535);
-  const { namespace } = session.globals;
+  const namespace = session.globals.namespace ?? session.kubeconfig?.namespace;
   const { allowSend, allowRepair } = flags;
   if (flags.replay === undefined) {
     if (flags.module) throw new UsageError('--module requires --replay', 'dashboard');

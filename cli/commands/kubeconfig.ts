@@ -35,6 +35,7 @@ Examples:
 
   # Let alice edit the namespace shop for 8 hours
   troupe kubeconfig create alice --clusterrole edit -n shop --ttl 8h > alice.yaml
+  troupe --kubeconfig alice.yaml get pods
   troupe kubeconfig revoke alice`;
 
 export const command: CommandDefinition<KubeconfigFlags> = {
@@ -96,14 +97,14 @@ function usageProblem(action: string, name: string | undefined, flags: Kubeconfi
 async function list(session: Session, credentials: UserCredentials, flags: KubeconfigFlags): Promise<void> {
   const format = parseOutputFormat(flags.output, ['json', 'yaml'] as const);
   const rows = (await credentials.list()).map((credential) => {
-    const { id, username, groups, role, publicKey, expiresAt } = credential;
+    const { id, username, groups, role, tokenHash, expiresAt } = credential;
     const state = credentialState(credential, session.clock.now());
     return {
       id,
       username,
       groups,
       role,
-      type: publicKey ? 'nats' : 'kubeconfig',
+      type: tokenHash ? 'kubeconfig' : 'nats',
       state,
       expires: timestamp(expiresAt),
     };

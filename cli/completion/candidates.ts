@@ -20,7 +20,10 @@ export async function complete(program: Command, words: readonly string[], world
   const session = new Session(world, { ...line.values, requestTimeout: REQUEST_TIMEOUT });
   try {
     // An error message would garble the line that the user is typing.
-    const candidates = await candidatesFor(session, line, typed).catch(() => []);
+    const candidates = await session
+      .prepareClient()
+      .then(() => candidatesFor(session, line, typed))
+      .catch(() => []);
     for (const [word, description] of new Map(candidates.map(([one, text = '']) => [one, text])))
       if (word.startsWith(typed)) session.print(`${word}\t${description.split('\n')[0]}`);
   } finally {

@@ -147,6 +147,13 @@ export const FLAG_USES: Readonly<Record<string, FlagUse>> = {
   completion: NONE,
 };
 
+/** True if the command line only sends requests to the API, so that a user's kubeconfig can serve it. */
+export function isClientCommand(command: string, line: Invocation): boolean {
+  const use = FLAG_USES[rowName(command, line.args[0])];
+  const [excepted] = use?.except?.(line) || [];
+  return !!use?.uses.includes('requestTimeout') && !excepted?.includes('requestTimeout');
+}
+
 /** The key in `FLAG_USES` of a command with this first argument. */
 export function rowName(command: string, action: string | undefined): string {
   return Object.hasOwn(FLAG_USES, `${command} ${action}`) ? `${command} ${action}` : command;

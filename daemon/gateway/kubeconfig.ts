@@ -1,7 +1,9 @@
 // The kubeconfigs of a cluster: the administrator's, with a client certificate, and a user's, with a token.
 import { createPrivateKey } from 'node:crypto';
 import { stringify } from 'yaml';
+import { NATS_EXTENSION } from '../../messaging/access.ts';
 import { parseDocuments } from '../../schemas/manifest.ts';
+import type { NatsExtension } from '../user-context.ts';
 import type { ApiCertificates } from './certificates.ts';
 
 /** Entry names include the cluster's name, so that several kubeconfigs can be merged. */
@@ -33,16 +35,28 @@ export function kubeconfigText(cluster: string, server: string, certificates: Ap
   );
 }
 
-/** A kubeconfig with a bearer token, for the cluster in the administrator's kubeconfig. */
+interface ClusterEntry {
+  readonly name: string;
+  readonly cluster: { readonly server: string };
+}
+
+export function clusterEntryOf(adminText: string): ClusterEntry {
+  return (parseDocuments(adminText, 'the kubeconfig')[0]!.value as { clusters: [ClusterEntry] }).clusters[0];
+}
+
+interface TokenUser {
+  readonly username: string;
+  readonly token: string;
+  readonly namespace?: string;
+  readonly nats?: NatsExtension;
+}
+
+/** The extension is the user's, because a merge with the administrator's kubeconfig keeps only one cluster entry. */
 export function tokenKubeconfig(
-  adminText: string,
-  username: string,
-  token: string,
-  namespace?: string,
+  cluster: ClusterEntry,
+  { username, token, namespace, nats }: TokenUser,
 ): string {
-  const [cluster] = (
-    parseDocuments(adminText, 'the kubeconfig')[0]!.value as { clusters: [{ name: string }] }
-  ).clusters;
+  const extensions = nats && [{ name: NATS_EXTENSION, extension: nats }];
   const name = `${username}@${cluster.name}`;
   return stringify(
     {
@@ -51,7 +65,7 @@ export function tokenKubeconfig(
       'current-context': name,
       contexts: [{ name, context: { cluster: cluster.name, user: name, namespace } }],
       clusters: [cluster],
-      users: [{ name, user: { token } }],
+      users: [{ name, user: { token, extensions } }],
     },
     { lineWidth: 0, version: '1.1' },
   );

@@ -18,7 +18,7 @@ import {
   writePlainRecord,
 } from '../../actors/runtime/index.ts';
 import { type Client, clientOf } from '../../client/index.ts';
-import { credsText, newUser } from '../../messaging/nats/trust.ts';
+import { credsText, newUser, userKeysFromSeed } from '../../messaging/nats/trust.ts';
 import type { Bucket, World } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { sha256 } from '../../messaging/system/digest.ts';
@@ -26,6 +26,7 @@ import { RBAC_API_VERSION } from '../../schemas/access/rbac.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Context } from '../context.ts';
 import { requestSigner } from '../join/signer.ts';
+import { natsSeedOf } from '../user-context.ts';
 import { type ApplicationRequest, SIGN_APPLICATION, type SignedApplication } from './application-signing.ts';
 
 /** An expired credential stays in the list for this long. */
@@ -36,6 +37,14 @@ export interface CredentialRequest
   readonly ttlMs: number;
   /** Issues a NATS `.creds` file in place of a bearer token. */
   readonly isNats?: boolean;
+}
+
+export interface Issued {
+  readonly credential: Credential;
+  /** The token or the `.creds` text. */
+  readonly secret: string;
+  /** For a token: the JWT of its NATS user, or why no host has signed one. */
+  readonly jwt?: string | TroupeError;
 }
 
 export class UserCredentials {
@@ -49,12 +58,8 @@ export class UserCredentials {
     this.client = clientOf({ ...world, cluster: context.cluster });
   }
 
-  /** `secret` is the token or the `.creds` text. Errors: `NOT_FOUND` for a missing role or namespace, `SETUP`. */
-  async issue({
-    ttlMs,
-    isNats,
-    ...user
-  }: CredentialRequest): Promise<{ credential: Credential; secret: string }> {
+  /** Errors: `NOT_FOUND` for a missing role or namespace, `SETUP`. */
+  async issue({ ttlMs, isNats, ...user }: CredentialRequest): Promise<Issued> {
     await this.prune();
     const issuedAt = this.world.clock.now();
     const id = randomBytes(6).toString('hex');
@@ -69,7 +74,8 @@ export class UserCredentials {
       expiresAt: Math.ceil(issuedAt + ttlMs),
     };
     const { secret, ...proof } = isNats ? await this.signNatsUser(base) : newToken(base);
-    const credential = { ...base, ...proof };
+    const { jwt, ...key } = isNats || service ? { jwt: undefined } : await this.signToken(base, secret);
+    const credential = { ...base, ...proof, ...key };
     await this.bind(credential);
     await writePlainRecord(
       await this.bucket(),
@@ -77,7 +83,7 @@ export class UserCredentials {
       credentialRecord(credential),
       0,
     );
-    return { credential, secret };
+    return { credential, secret, jwt };
   }
 
   /** Oldest first. */
@@ -103,6 +109,25 @@ export class UserCredentials {
 
   private bucket(): Promise<Bucket> {
     return this.world.store.bucket(bucketsOf(this.context.cluster).objects);
+  }
+
+  /** Lets the holder of a token log in to NATS too. On servers that Troupe does not manage, no host can sign. */
+  private async signToken(
+    { id, expiresAt }: Credential,
+    token: string,
+  ): Promise<Pick<Issued, 'jwt'> & Pick<Credential, 'publicKey'>> {
+    const { publicKey } = userKeysFromSeed(natsSeedOf(token), 'the token');
+    try {
+      const signed = await requestSigner({ ...this.world, context: this.context }, 'user', {
+        id,
+        publicKey,
+        expiresAt,
+      });
+      return { publicKey, jwt: (signed as SignedToken).jwt };
+    } catch (error) {
+      if (!hasCode(error, 'SETUP', 'UNAVAILABLE', 'FORBIDDEN')) throw error;
+      return { jwt: error };
+    }
   }
 
   private async signNatsUser({

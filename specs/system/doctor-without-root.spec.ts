@@ -118,7 +118,7 @@ test('the cluster of the guide runs, and kubectl accepts the commands that troup
   const guide = readFileSync('docs/guides/getting-started.md', 'utf8');
   await shell(/```sh\n(troupe up .*?)```/s.exec(guide)![1]!);
   for (const [line, output] of [
-    ['create namespace shop', 'namespace/shop created\n'],
+    ['create serviceaccount shop', 'serviceaccount/shop created\n'],
     ['--cluster dev run web --image=nginx -- sh -c "echo \'a b\'"', 'pod/web created\n'],
     ['wait --for=condition=Ready pod/web --timeout=2m', 'pod/web condition met\n'],
     ["get pod web -o 'jsonpath={.spec.containers[0].args[2]}'", "echo 'a b'"],

@@ -19,7 +19,7 @@ test.each([
   'run web --image=nginx -- app --server x',
   '-n shop wait --for=delete node n1',
   'set image deployment/web main=nginx:2',
-  'create namespace shop',
+  'create serviceaccount shop',
   'create role reader --verb=get,list --resource pods',
   'apply view-last-applied pod/web',
   "get pods -o 'jsonpath={.items[*].metadata.name}'",

@@ -48,7 +48,7 @@ async function attempt(line: string, env: Record<string, string> = {}) {
   const io = {
     stdout: output,
     stderr: output,
-    env: { XDG_STATE_HOME: home, ...env },
+    env: { XDG_STATE_HOME: home, TROUPE_PASSWORD: 'secret', ...env },
     signal: new AbortController().signal,
   };
   const code = await run(
