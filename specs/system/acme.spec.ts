@@ -9,6 +9,7 @@ import { statePaths } from '../../daemon/state/state-directory.ts';
 import { pushImage } from '../../lab/registry/image.ts';
 import { buildNginx } from '../../lab/registry/images.ts';
 import { packageCache } from '../../lab/registry/mirror.ts';
+import type { Kinds } from '../../schemas/kind-types.ts';
 import { type Pebble, startPebble } from '../support/pebble.ts';
 import { MAIN, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 import { step } from '../support/steps.ts';
@@ -31,7 +32,7 @@ let first: { serial: string; account: unknown };
 beforeAll(async () => {
   home = mkdtempSync('/tmp/troupe-acme-');
   cluster = await startRealCluster({ runtime: 'containerd' });
-  const { status } = await cluster.client.get('nodes', 'n1');
+  const { status } = (await cluster.client.get('nodes', 'n1')) as Kinds['nodes'];
   address = status!.addresses!.find(({ type }) => type === 'InternalIP')!.address;
   pebble = await startPebble(home, address, VALID_SECONDS);
   await pushTraefikTo(cluster.mirror!, pebble.certificate);
@@ -97,8 +98,14 @@ function untilSerial(other?: string): Promise<string> {
 }
 
 async function storedAccount(): Promise<unknown> {
-  const { spec } = await cluster.client.get('persistentvolumeclaims', 'traefik/acme');
-  const volume = await cluster.client.get('persistentvolumes', spec!.volumeName!);
+  const { spec } = (await cluster.client.get(
+    'persistentvolumeclaims',
+    'traefik/acme',
+  )) as Kinds['persistentvolumeclaims'];
+  const volume = (await cluster.client.get(
+    'persistentvolumes',
+    spec!.volumeName!,
+  )) as Kinds['persistentvolumes'];
   const { Account } = JSON.parse(readFileSync(join(volume.spec!.local!.path, 'acme.json'), 'utf8')).acme;
   return { key: Account.PrivateKey, uri: Account.Registration.uri };
 }
