@@ -1,6 +1,7 @@
 // The table of all Troupe messages: subject, sender, purpose, body and reply. The reference documentation is generated
 // from it, and a spec compares the two. It is not used at run time.
 
+import { KeptLogsRequest, KeptPods, Namespaces } from '../schemas/protocols/kept-logs.ts';
 import { LogFilesAnswer, LogFilesRequest } from '../schemas/protocols/log-files.ts';
 import type { MessageRow } from '../schemas/protocols/message-row.ts';
 import {
@@ -147,9 +148,17 @@ export const API_MESSAGES: readonly MessageRow[] = [
   ),
   row(
     'logs',
-    "A stream of a pod's log, from the node that runs it.",
-    '`{ container, follow, previous, timestamps, tailLines, sinceSeconds, sinceTime, limitBytes }`',
+    "A stream of a pod's log, from the node that runs it. `run` selects a run by its restart count. " +
+      '`kept: { node, uid }` reads a deleted pod that `keptlogs` has listed.',
+    '`{ container, follow, previous, timestamps, tailLines, sinceSeconds, sinceTime, limitBytes, run, kept }`',
     'a [stream](#streams): down `log`',
+  ),
+  row(
+    'keptlogs',
+    'The deleted pods of one name or all (`_`) whose [logs are kept](../retention.md#logs-of-deleted-pods), ' +
+      'at most 100. `unread` names the nodes that could not be asked.',
+    'nothing, or `{ owner: { kind, name, uid } }`, where `uid` is optional',
+    '`{ pods, omitted, unread }`',
   ),
   row(
     'exec',
@@ -280,6 +289,26 @@ export const NODE_MESSAGES: readonly MessageRow[] = [
     about: 'List or read the log files of containers.',
     body: LogFilesRequest,
     answer: LogFilesAnswer,
+  },
+  {
+    subject: toNode('keptlogs'),
+    from: 'NATS API',
+    about: 'List the deleted pods whose logs the node keeps.',
+    body: KeptLogsRequest,
+    answer: KeptPods,
+  },
+  {
+    subject: toNode('drained'),
+    from: 'Namespace',
+    about: 'Check the kept logs of this namespace, which is being deleted.',
+    body: '`{ namespace }`',
+  },
+  {
+    subject: 'troupe.<cluster>.from.<node>.cluster.deleted',
+    from: 'agent',
+    about: 'Ask any host which of these namespaces are deleted.',
+    body: Namespaces,
+    answer: Namespaces,
   },
   {
     subject: toNode('confirm'),

@@ -13,16 +13,23 @@ import { BUILT_IN, isSharedName } from '../schemas/kind-table.ts';
 import { LAST_LINES } from '../schemas/last-lines.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import type { Pod } from '../schemas/pod/kind.ts';
+import { hasFailed, type KeptPodList } from '../schemas/protocols/kept-logs.ts';
+import { timestamp } from '../schemas/time.ts';
 import type { Client } from './client.ts';
+import { keptPodsBehind, tellingRunOf, unreadText } from './kept-logs.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { unlessAborted } from './signals.ts';
+import type { LogOptions } from './types.ts';
 
-export type CauseSource = Pick<Client, 'list' | 'usage' | 'logs' | 'clock'>;
+export type CauseSource = Pick<Client, 'list' | 'usage' | 'logs' | 'clock' | 'raw'>;
 
 export interface LastExit {
   readonly pod: string;
   readonly container: string;
-  readonly exitCode: number;
+  /** Absent if the container had not failed when its pod was deleted. */
+  readonly exitCode?: number;
+  /** Set if the pod is deleted, and the lines are from its kept log. */
+  readonly deletedAt?: string;
   /** Empty if the log is, or if it cannot be read. */
   readonly lastLines: readonly string[];
 }
@@ -30,11 +37,11 @@ export interface LastExit {
 export interface Explanation {
   /** From the object to the root cause. */
   readonly causes: Cause[];
-  /** Set if the root cause is a pod with a container that has exited. */
+  /** Set if the root cause is a pod with a container that has exited, or a workload that has deleted such a pod. */
   readonly exit?: LastExit;
   /** The object is a pod or a Job that has failed, and its owner has recovered since. */
   readonly isPast?: true;
-  /** Set if no cause was found, but the NATS traffic could not be read. */
+  /** Set if no cause was found, but the NATS traffic could not be read, or if a node with kept logs could not. */
   readonly unread?: string;
 }
 
@@ -67,7 +74,9 @@ export async function explain(
   const pod = root?.kind === 'Pod' && pods.find(({ metadata }) => metadata.name === root.name);
   const found = pod && exitBehind(root, pod as Pod);
   const past = state === 'past' && { isPast: true as const };
-  return { causes, ...(found && { exit: await readExit(client, pod, found) }), ...past };
+  if (found) return { causes, exit: await readExit(client, pod, found), ...past };
+  const deleted = keptPodsBehind(client, object, root);
+  return { causes, ...(await readDeletedExit(client, root?.namespace ?? '', deleted, signal)), ...past };
 }
 
 /** Looks in these namespaces. Errors: `FORBIDDEN` for a user who may not read their pods and metrics. */
@@ -118,7 +127,7 @@ async function listOf(
 }
 
 /** Never rejects. */
-export async function readExit(
+async function readExit(
   client: CauseSource,
   { metadata }: KubeObject,
   { container, exitCode, previous }: ContainerExit,
@@ -127,11 +136,29 @@ export async function readExit(
   return { pod, container, exitCode, lastLines: await readLastLines(client, pod, { container, previous }) };
 }
 
+/** The last lines of the newest pod that has failed, or else of the newest. Never rejects. */
+export async function readDeletedExit(
+  client: CauseSource,
+  namespace: string,
+  pods: Promise<KeptPodList | undefined>,
+  signal?: AbortSignal,
+): Promise<Pick<Explanation, 'exit' | 'unread'>> {
+  const list = await unlessAborted(pods, signal).catch(() => undefined);
+  const unread = list && unreadText(list);
+  const found = list?.pods.find(hasFailed) ?? list?.pods[0];
+  if (!found) return unread ? { unread } : {};
+  const pod = `${namespace}/${found.name}`;
+  const { exitCode, ...run } = tellingRunOf(found);
+  const lastLines = await readLastLines(client, pod, { ...run, kept: { node: found.node, uid: found.uid } });
+  const exit = { pod, container: run.container, exitCode, deletedAt: timestamp(found.deletedAt), lastLines };
+  return { exit, ...(unread && { unread }) };
+}
+
 /** Never rejects: the cause is known without the log, which the user may not be allowed to read. */
 async function readLastLines(
   client: CauseSource,
   pod: string,
-  run: { readonly container: string; readonly previous: boolean },
+  run: Pick<LogOptions, 'container' | 'previous' | 'kept'>,
 ): Promise<string[]> {
   const { explainMs, logLinesShown, logBytesShown } = CLIENT_LIMITS;
   const deadline = new AbortController();
@@ -149,21 +176,23 @@ async function readLastLines(
 }
 
 /** The lines can contain control characters. The bar tells a stack trace in the log from that of an error. */
-export function exitLines({ pod, container, exitCode, lastLines }: LastExit): string[] {
-  const exit = `Container ${container} of pod ${pod} exited with code ${exitCode}.`;
-  return lastLines.length > 0 ? [`${exit}${LAST_LINES}`, ...lastLines.map((line) => `  | ${line}`)] : [exit];
+export function exitLines({ pod, container, exitCode, deletedAt, lastLines }: LastExit): string[] {
+  const [namespace, name] = pod.split('/');
+  const command = `troupe logs ${name} -n ${namespace}`;
+  const deleted = deletedAt
+    ? [`Pod ${pod} was deleted at ${deletedAt}. Read its log with "${command}".`]
+    : [];
+  const end = exitCode === undefined ? 'had not failed' : `exited with code ${exitCode}`;
+  const exit = `Container ${container} of pod ${pod} ${end}.${lastLines.length > 0 ? LAST_LINES : ''}`;
+  return [...deleted, exit, ...lastLines.map((line) => `  | ${line}`)];
 }
 
-/** Lines for the error of a wait. `earlier` is shown if no pod has an exit now. Never rejects. */
-export async function causeText(
-  client: CauseSource,
-  object: KubeObject,
-  earlier?: LastExit,
-): Promise<string> {
+/** Lines for the error of a wait. Never rejects. */
+export async function causeText(client: CauseSource, object: KubeObject): Promise<string> {
   const deadline = new AbortController();
   const timer = client.clock.after(CLIENT_LIMITS.explainMs, () => deadline.abort());
   try {
-    const { causes, exit = earlier } = await explain(client, object, deadline.signal);
+    const { causes, exit } = await explain(client, object, deadline.signal);
     if (causes.length === 0) return '';
     const lines = [
       'Cause:',

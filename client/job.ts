@@ -1,13 +1,10 @@
 // The methods of a Job's handle: wait for its completion, and read the logs of its pods.
 
-import type { ActorId } from '../messaging/identity.ts';
 import { selectorText } from '../schemas/columns/workloads.ts';
 import { findCondition, isConditionTrue } from '../schemas/conditions.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import type { Pod } from '../schemas/pod/kind.ts';
 import type { Job } from '../schemas/workload/job.ts';
-import { JOB_NAME } from '../schemas/workload/well-known-keys.ts';
-import type { LastExit } from './causes.ts';
 import type { Client } from './client.ts';
 import type { ObjectRef } from './object-ref.ts';
 import type { LogOptions, UntilOptions } from './types.ts';
@@ -23,15 +20,9 @@ export interface JobMethods {
   logs(options?: LogOptions): AsyncIterable<Uint8Array>;
 }
 
-export function jobMethods(client: Client, ref: ObjectRef<Job>, id: ActorId): JobMethods {
+export function jobMethods(client: Client, ref: ObjectRef<Job>): JobMethods {
   return {
-    async untilComplete(options = {}) {
-      const ended = new AbortController();
-      let exit: Promise<LastExit> | undefined;
-      // The wait does not depend on the pods, which the user may not be allowed to watch.
-      followExits(client, id, ended.signal, (read) => (exit = read)).catch(() => {});
-      return ref.untilFinal(isComplete, 'a complete Job', options, () => exit).finally(() => ended.abort());
-    },
+    untilComplete: (options = {}) => ref.untilFinal(isComplete, 'a complete Job', options),
     async *logs(options = {}) {
       const job = await ref.get();
       const pods = await podsOf(client, job, options);
@@ -44,30 +35,6 @@ export function jobMethods(client: Client, ref: ObjectRef<Job>, id: ActorId): Jo
       }
     },
   };
-}
-
-/** Reads each failed run as it ends, because a Job that fails deletes the pods that restart their containers. */
-async function followExits(
-  client: Client,
-  { namespace, name }: ActorId,
-  signal: AbortSignal,
-  onExit: (exit: Promise<LastExit>) => void,
-): Promise<void> {
-  const { readExit } = await import('./causes.ts');
-  const labelSelector = `${JOB_NAME}=${name}`;
-  let newest = '';
-  for await (const { type, object } of client.resource('pods').watch({ namespace, labelSelector, signal })) {
-    if (type === 'BOOKMARK' || type === 'DELETED') continue;
-    const { initContainerStatuses = [], containerStatuses = [] } = object.status ?? {};
-    for (const { name: container, state, lastState } of [...initContainerStatuses, ...containerStatuses]) {
-      const { exitCode, finishedAt, containerID } = state?.terminated ?? lastState?.terminated ?? {};
-      if (!exitCode || `${finishedAt} ${containerID}` <= newest) continue;
-      newest = `${finishedAt} ${containerID}`;
-      const exit = readExit(client, object, { container, exitCode, previous: !!state?.running });
-      onExit(exit);
-      await exit;
-    }
-  }
 }
 
 async function podsOf(client: Client, job: Job, { waitForStart, signal }: LogOptions): Promise<Pod[]> {

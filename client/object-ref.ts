@@ -6,7 +6,7 @@ import { checkedOptions } from '../messaging/verb-options.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { atLeast, checkArgument, fields, must, ofType } from '../schemas/options.ts';
-import type { CauseSource, LastExit } from './causes.ts';
+import type { CauseSource } from './causes.ts';
 import type { Client } from './client.ts';
 import type { Patch } from './kind-types.ts';
 import { CLIENT_LIMITS } from './limits.ts';
@@ -14,8 +14,6 @@ import { recentEvents } from './recent-events.ts';
 import { type KindName, qualifiedKindName } from './target.ts';
 import type { DeleteOptions, PatchOptions, UntilOptions, WatchEvent, WatchOptions } from './types.ts';
 import { WaitFailure } from './wait-failure.ts';
-
-type ExitSource = () => Promise<LastExit> | undefined;
 
 export const UNTIL_OPTIONS = fields<UntilOptions>({
   withinMs: atLeast(0),
@@ -77,15 +75,10 @@ export class ObjectRef<T extends KubeObject<unknown, unknown>> {
   }
 
   /**
-   * As `until`, but a deletion of the object fails the wait. Its error can show `lastExit`, whose pod is gone.
+   * As `until`, but a deletion of the object fails the wait.
    * @internal
    */
-  async untilFinal(
-    predicate: (object: T) => boolean,
-    awaited: string,
-    options: UntilOptions,
-    lastExit: ExitSource,
-  ): Promise<T> {
+  async untilFinal(predicate: (object: T) => boolean, awaited: string, options: UntilOptions): Promise<T> {
     checkArgument(UNTIL_OPTIONS, options, 'untilComplete: options');
     let hasExisted = false;
     const isTrue = (object: T | undefined): boolean => {
@@ -94,7 +87,7 @@ export class ObjectRef<T extends KubeObject<unknown, unknown>> {
       hasExisted = object !== undefined;
       return object !== undefined && predicate(object);
     };
-    return (await this.#wait(isTrue, options.expected ?? awaited, options, lastExit))!;
+    return (await this.#wait(isTrue, options.expected ?? awaited, options))!;
   }
 
   /** Resolves when the object is deleted or replaced by another of the same name. `uid` selects the instance. */
@@ -130,16 +123,14 @@ export class ObjectRef<T extends KubeObject<unknown, unknown>> {
     isTrue: (object: T | undefined) => boolean | undefined,
     expected: string,
     options: UntilOptions,
-    lastExit?: ExitSource,
   ): Promise<T | undefined> {
-    return waitForActor(() => this.#watchUntil(isTrue, expected, options, lastExit), this.id.plural);
+    return waitForActor(() => this.#watchUntil(isTrue, expected, options), this.id.plural);
   }
 
   async #watchUntil(
     isTrue: (object: T | undefined) => boolean | undefined,
     expected: string,
     options: UntilOptions,
-    lastExit?: ExitSource,
   ): Promise<T | undefined> {
     const { timeoutMs = CLIENT_LIMITS.untilMs, withinMs = timeoutMs, signal } = options;
     const { name } = this.id;
@@ -169,23 +160,22 @@ export class ObjectRef<T extends KubeObject<unknown, unknown>> {
       timer.cancel();
       signal?.removeEventListener('abort', end);
     }
-    if (failure)
-      throw new TroupeError(failure.code, failure.message + (await this.#evidence(object!, lastExit)));
+    if (failure) throw new TroupeError(failure.code, failure.message + (await this.#evidence(object!)));
     const limit = ended.signal.aborted ? `timed out after ${withinMs} ms` : 'the client was closed';
     const why = signal?.aborted ? 'the wait was aborted' : limit;
     const isTimeout = signal?.aborted ? signal.reason?.name === 'TimeoutError' : ended.signal.aborted;
-    const events = object && isTimeout ? await this.#evidence(object, lastExit) : '';
+    const events = object && isTimeout ? await this.#evidence(object) : '';
     throw new TroupeError('TIMEOUT', `${why}: ${this.#describeWait(object, synced, expected)}${events}`, {
       cause: signal?.reason,
     });
   }
 
   /** Lines for the error of a wait. A test's teardown deletes what they are read from. */
-  async #evidence(object: T, lastExit?: ExitSource): Promise<string> {
+  async #evidence(object: T): Promise<string> {
     const events = await recentEvents(this.#client, object);
     if (!this.#causes) return events;
     const { causeText } = await import('./causes.ts');
-    return events + (await causeText(this.#causes, object as KubeObject, await lastExit?.()));
+    return events + (await causeText(this.#causes, object as KubeObject));
   }
 
   /** Summarizes the object's state in one line, for a timeout error. */

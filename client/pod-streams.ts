@@ -1,5 +1,6 @@
 // Opens the streams of a pod for a client: logs, exec, attach and port-forward.
 
+import { HEADER } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
 import type { Headers } from '../messaging/ports.ts';
 import { type ByteStream, FORWARD_LIMITS, type StreamVerb } from '../messaging/stream/index.ts';
@@ -20,11 +21,12 @@ export class PodStreams {
     this.#requester = requester;
   }
 
-  async *logs(id: ActorId, { signal, onOpen, ...body }: LogOptions, wait?: () => Promise<void>) {
+  async *logs(id: ActorId, { signal, onOpen, podUid, ...body }: LogOptions, wait?: () => Promise<void>) {
     const container = body.container ?? (await this.#defaultContainer(id));
     if (wait) await wait();
     if (this.#requester.signal.aborted || signal?.aborted) return;
-    const stream = await this.open('logs', id, { ...body, container }, signal);
+    const headers = podUid === undefined ? undefined : { [HEADER.objectUid]: podUid };
+    const stream = await this.open('logs', id, { ...body, container }, signal, headers);
     try {
       onOpen?.();
       yield* stream.read('log');

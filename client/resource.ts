@@ -160,7 +160,7 @@ export class Resource<T extends KubeObject<unknown, unknown>, Ref = ObjectRef<T>
     if (id.plural === 'pods') return new PodRef(this.#client, id) as unknown as ObjectRef<T>;
     const ref = new ScalableRef<T>(this.#client, this.#kind, id);
     if (id.plural === 'jobs')
-      return Object.assign(ref, jobMethods(this.#client, ref as unknown as ObjectRef<Kinds['jobs']>, id));
+      return Object.assign(ref, jobMethods(this.#client, ref as unknown as ObjectRef<Kinds['jobs']>));
     return WITH_ROLLOUT.includes(id.plural)
       ? Object.assign(ref, { rollout: new Rollout(this.#client, ref as unknown as ObjectRef<Workload>) })
       : ref;

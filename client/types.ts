@@ -187,6 +187,12 @@ export interface LogOptions {
   /** RFC 3339. */
   readonly sinceTime?: string;
   readonly limitBytes?: number;
+  /** @internal Selects a run of the container by its restart count. */
+  readonly run?: number;
+  /** @internal Reads the kept log of a deleted pod. It needs `container`. */
+  readonly kept?: { readonly node: string; readonly uid: string };
+  /** @internal Another pod of this name counts as not found. */
+  readonly podUid?: string;
   /** Called when the log is opened, even if it is empty. */
   readonly onOpen?: () => void;
   readonly signal?: AbortSignal;

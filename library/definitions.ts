@@ -78,7 +78,15 @@ const SHARED = {
     'packing',
     'firstVersion',
   ),
-  ...unlisted('isPlain', 'isHosted', 'isTerminating', 'usage', 'streamTargets', 'reconcilePauseMs'),
+  ...unlisted(
+    'isPlain',
+    'isHosted',
+    'isTerminating',
+    'usage',
+    'keptLogs',
+    'streamTargets',
+    'reconcilePauseMs',
+  ),
 };
 
 export const ACTOR_OPTIONS = fields<kernel.ActorDefinition>({

@@ -50,6 +50,7 @@ export const HEADER_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   ],
   measure: ['volume'],
   usage: [...SELECTORS, 'traffic'],
+  keptlogs: ['owner'],
   failures: ['cause', 'limit', 'continue'],
 };
 
@@ -64,6 +65,8 @@ export const STREAM_OPTIONS: Readonly<Record<string, readonly string[]>> = {
     'sinceSeconds',
     'sinceTime',
     'limitBytes',
+    'run',
+    'kept',
   ],
   exec: ['container', 'command', 'stdin', 'tty'],
   attach: ['container', 'stdin', 'tty'],

@@ -26,6 +26,7 @@ const VERBS: Readonly<Record<string, readonly [verb: string, subresource?: strin
   redeliver: ['create', 'redeliver'],
   token: ['create', 'token'],
   logs: ['get', 'log'],
+  keptlogs: ['get', 'log'],
   exec: ['create', 'exec'],
   attach: ['create', 'attach'],
   portforward: ['create', 'portforward'],

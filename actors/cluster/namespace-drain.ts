@@ -1,5 +1,7 @@
 // The effect that deletes the objects of a terminating Namespace, and reports those that remain.
+import { encode } from '../../messaging/envelope.ts';
 import { fromToken, idOfKey, isUnboundedPlural, toToken } from '../../messaging/identity.ts';
+import { subjectsOf } from '../../messaging/subjects.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { podKind } from '../../schemas/pod/kind.ts';
 import { entriesIn } from '../admission/namespaced.ts';
@@ -15,12 +17,21 @@ const MAX_FAILURE_LENGTH = 1_024;
 /** Pods go first, so that none runs without its NetworkPolicies, Secrets and permissions. */
 export const drain: PerformEffect = async (_params, scope) => {
   const before = await contentsOf(scope);
-  if (before.length === 0) return { type: 'namespace.empty' };
+  if (before.length === 0) return drained(scope);
   const pods = before.filter(({ key }) => idOfKey(key).plural === podKind.plural);
   const failures = await deleteAll(pods.length > 0 ? pods : before, scope);
   const remaining = await contentsOf(scope);
-  return remaining.length === 0 ? { type: 'namespace.empty' } : summarizeContent(remaining, failures);
+  return remaining.length === 0 ? drained(scope) : summarizeContent(remaining, failures);
 };
+
+/** Has the nodes remove the logs that they keep of its pods. A node that misses this finds out at its next check. */
+function drained({ view, world, cluster, self }: EffectScope): { type: 'namespace.empty' } {
+  const subjects = subjectsOf(cluster);
+  const body = encode({ namespace: self.name });
+  for (const { key } of view.all('nodes'))
+    world.bus.publish(subjects.node(idOfKey(key).name, 'drained'), body);
+  return { type: 'namespace.empty' };
+}
 
 async function contentsOf({ view, world, cluster, self }: EffectScope): Promise<ViewEntry[]> {
   const bucket = await objectBucket({ world, cluster });

@@ -11,6 +11,7 @@ import type { PodContext } from './context.ts';
 import { evictPod } from './disruption/eviction.ts';
 import { podEffects } from './effects.ts';
 import { PodEvent } from './events.ts';
+import { keptLogs } from './kept-logs.ts';
 import { podMachine } from './machine.ts';
 import { needsReconcile, observePod, WATCHES } from './observe.ts';
 import { podPacking } from './packing.ts';
@@ -50,6 +51,7 @@ export const Pod = defineKind({
     },
   ],
   usage: podUsage,
+  keptLogs,
   streamTargets: Object.fromEntries(
     ['logs', 'exec', 'attach', 'portforward'].map((verb) => [verb, resolveStreamTarget]),
   ),

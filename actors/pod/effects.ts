@@ -17,6 +17,7 @@ import type { EffectScope, EventDetails, PerformEffect } from '../machines/index
 import { objectBucket, type View } from '../runtime/index.ts';
 import { type BindingVerdict, verifyBinding } from './binding-conflicts.ts';
 import { PREEMPTED } from './disruption.ts';
+import { originOf } from './kept-logs.ts';
 import { nodeRejection } from './node-rejection.ts';
 import { nodeTableOf } from './node-table.ts';
 import { confirmedVictims } from './preemption.ts';
@@ -210,7 +211,7 @@ const stop: PerformEffect<Pod> = async (params: { node: string }, scope) => {
   const { uid, fence, object } = scope;
   const { namespace, name } = scope.self;
   const graceSeconds = object.metadata.deletionGracePeriodSeconds ?? 30;
-  const body = { uid, namespace, name, graceSeconds, fence };
+  const body = { uid, namespace, name, graceSeconds, fence, origin: originOf(object, scope.view) };
   try {
     const answer = (await askNode(scope, params.node, 'stop', body, {
       withinMs: NODE_TIMEOUT_MS,

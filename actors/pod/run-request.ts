@@ -10,14 +10,16 @@ import { HAS_NATS_IDENTITY } from '../../schemas/protocols/nats-identity.ts';
 import { DEFAULT_ACCOUNT } from '../../schemas/service-account.ts';
 import { serviceAccountNameOf, splitAutomount } from '../access/service-account/automount.ts';
 import type { EffectScope } from '../machines/index.ts';
+import { originOf } from './kept-logs.ts';
 
 /** The token volume is a separate field, which simulated nodes skip. */
 export function runRequestBody(scope: EffectScope<Pod>): object {
   const { fence } = scope;
   const object = withNatsIdentity(withHandler(scope), scope);
   const split = splitAutomount(object.spec!);
-  if (!split) return { pod: object, fence };
-  return { pod: Object.assign({}, object, { spec: split.spec }), fence, automount: split.automount };
+  const origin = originOf(object, scope.view);
+  if (!split) return { pod: object, fence, origin };
+  return { pod: Object.assign({}, object, { spec: split.spec }), fence, origin, automount: split.automount };
 }
 
 export function accountOf(

@@ -2,15 +2,12 @@
 // queries the nodes with limited concurrency and one overall timeout. A node that does not reply is omitted, with a
 // warning. With the option `traffic`, it returns the NATS traffic of pods, which needs no interval to measure.
 
-import { decodeReply, encode, HEADER } from '../../messaging/envelope.ts';
-import { keyOf } from '../../messaging/identity.ts';
-import { inParallel } from '../../messaging/parallel.ts';
+import { HEADER } from '../../messaging/envelope.ts';
 import type { Headers } from '../../messaging/ports.ts';
-import { isConditionTrue } from '../../schemas/conditions.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 import type { Kind } from '../../schemas/kinds.ts';
-import { type Node, nodeKind } from '../../schemas/node.ts';
+import { nodeKind } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { podKind } from '../../schemas/pod/kind.ts';
@@ -29,15 +26,13 @@ import {
 } from '../../schemas/usage.ts';
 import { type ActorDefinition, parseListCriteria, selectEntries, type VerbHost } from '../resources/index.ts';
 import type { ObjectIn } from '../runtime/index.ts';
+import { DIAGNOSIS_TIMEOUT_MS, isNodeReady, type NodeAnswers, queryNodes } from './node-queries.ts';
 import { accountOf, declaresIdentity } from './run-request.ts';
 
 interface Usage {
   readonly list: MetricsList;
   readonly warnings: readonly string[];
 }
-
-/** Shorter than the time that a failed wait has for its diagnosis. */
-const TRAFFIC_TIMEOUT_MS = 1_500;
 
 export const podUsage = usageVerb(podKind, usageOfPods, trafficOfPods);
 export const nodeUsage = usageVerb(nodeKind, usageOfNodes, () => {
@@ -93,19 +88,16 @@ async function usageOfPods(host: VerbHost, pods: readonly Pod[]): Promise<Usage>
  * node has not replied has no `nats`.
  */
 async function trafficOfPods(host: VerbHost, pods: readonly Pod[]): Promise<Usage> {
-  const isReady = (name: string) => {
-    const node = host.view.get(keyOf({ plural: 'nodes', namespace: '', name }))?.record.object as
-      | Node
-      | undefined;
-    return isConditionTrue(node?.status?.conditions, 'Ready');
-  };
   const counted = pods.filter((pod) => {
     const node = nodeOf(pod);
     return node && !isTerminalPhase(pod.status?.phase) && declaresIdentity(accountOf(pod, host.view));
   });
   const byNode = groupBy(counted, (pod) => nodeOf(pod)!);
-  const { answers, warnings } = await queryNodes(host, new Set([...byNode.keys()].filter(isReady)), {
-    timeoutMs: TRAFFIC_TIMEOUT_MS,
+  const ready = [...byNode.keys()].filter((node) => isNodeReady(host, node));
+  const { answers, warnings } = await queryNodes(host, ready, {
+    verb: 'usage',
+    warningOf,
+    timeoutMs: DIAGNOSIS_TIMEOUT_MS,
     body: (node) => ({ traffic: byNode.get(node)!.map(({ metadata }) => metadata.uid) }),
     is: (value): value is NodeTraffic => Array.isArray((value as NodeTraffic | undefined)?.pods),
   });
@@ -155,44 +147,11 @@ function commonMetricsFields({ metadata }: KubeObject, { at, windowMs }: Pick<No
   };
 }
 
-interface NodeQuery<Answer> {
-  /** All nodes share one deadline. A node that is not queried by then counts as not responding. */
-  readonly timeoutMs: number;
-  readonly body: (node: string) => object;
-  readonly is: (value: unknown) => value is Answer;
-}
-
-interface NodeAnswers<Answer> {
-  readonly answers: ReadonlyMap<string, Answer>;
-  readonly warnings: readonly string[];
+function warningOf(node: string, { message }: Error): string {
+  return `node "${node}" did not report its usage: ${message}`;
 }
 
 function usageByNode(host: VerbHost, names: ReadonlySet<string>): Promise<NodeAnswers<NodeUse>> {
-  return queryNodes(host, names, { timeoutMs: host.limits.usageTimeoutMs, body: () => ({}), is: NodeUse.is });
-}
-
-async function queryNodes<Answer>(
-  { limits, world: { bus, clock }, subjects }: VerbHost,
-  names: ReadonlySet<string>,
-  query: NodeQuery<Answer>,
-): Promise<NodeAnswers<Answer>> {
-  const answers = new Map<string, Answer>();
-  const warnings: string[] = [];
-  const deadline = clock.monotonic() + query.timeoutMs;
-  const ask = async (node: string): Promise<Answer> => {
-    const timeoutMs = deadline - clock.monotonic();
-    if (timeoutMs <= 0) throw new TroupeError('TIMEOUT', 'the request timed out before the node was queried');
-    const reply = await bus.request(subjects.node(node, 'usage'), encode(query.body(node)), { timeoutMs });
-    const value = decodeReply(reply);
-    if (query.is(value)) return value;
-    throw new TroupeError('INTERNAL', 'its response is invalid');
-  };
-  await inParallel([...names].sort(), limits.usageConcurrency, async (node) => {
-    try {
-      answers.set(node, await ask(node));
-    } catch (error) {
-      warnings.push(`node "${node}" did not report its usage: ${(error as Error).message}`);
-    }
-  });
-  return { answers, warnings: warnings.sort() };
+  const timeoutMs = host.limits.usageTimeoutMs;
+  return queryNodes(host, names, { verb: 'usage', timeoutMs, body: () => ({}), is: NodeUse.is, warningOf });
 }

@@ -1,19 +1,13 @@
 // `troupe logs`: prints container logs.
-import type { Client } from '../../client/index.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
-import { UsageError } from '../errors.ts';
-import {
-  type LogReadOptions,
-  type LogsFlags,
-  parseIntegerAtLeast,
-  parseLogOptions,
-} from '../logs/options.ts';
-import { LinePrefixer } from '../logs/prefix.ts';
-import { findLogPods, type LogSource, listLogSources, parseLogTarget } from '../logs/sources.ts';
-import { WAIT_FLAG } from '../services/pods.ts';
-import type { Session } from '../session.ts';
+import { checkConcurrency, PodsFollower } from '../logs/follow.ts';
+import { type LogsFlags, parseIntegerAtLeast, parseLogOptions } from '../logs/options.ts';
+import { printLog } from '../logs/print.ts';
+import { PodSelection } from '../logs/selection.ts';
+import { findLogSources, getTarget, parseLogTarget } from '../logs/sources.ts';
 
-const DEFAULT_MAX_LOG_REQUESTS = 5;
+const DEFAULT_MAX_LOG_REQUESTS = 200;
 
 export const command: CommandDefinition<LogsFlags> = {
   takesDirectory: true,
@@ -21,8 +15,9 @@ export const command: CommandDefinition<LogsFlags> = {
     command
       .argument('[pod...]', 'POD or TYPE/NAME, such as svc/web or deploy/web')
       .usage('[-f] [-p] (POD | TYPE/NAME | -l SELECTOR) [-c CONTAINER] [options]')
-      .option('-f, --follow', 'stream new log lines')
+      .option('-f, --follow', 'stream new log lines; of a workload or selector, from all its pods')
       .option('-p, --previous', "print the log of the container's previous run")
+      .option('--deleted', 'print the logs of all deleted pods of this name or workload')
       .option('--tail <lines>', 'number of recent lines to print; -1 for all (default with a selector: 10)')
       .option('--since <duration>', 'only lines newer than a duration, such as 5s, 2m or 3h')
       .option('--since-time <time>', 'only lines after this time (RFC 3339)')
@@ -37,7 +32,10 @@ export const command: CommandDefinition<LogsFlags> = {
         'maximum number of logs to follow concurrently',
         String(DEFAULT_MAX_LOG_REQUESTS),
       )
-      .option(...WAIT_FLAG)
+      .option(
+        '--pod-running-timeout <duration>',
+        'how long to wait for a pod (default: 1m; with -f, no limit)',
+      )
       .option('--ignore-errors', 'continue if a log cannot be read')
       .addHelpText(
         'after',
@@ -48,56 +46,38 @@ export const command: CommandDefinition<LogsFlags> = {
           '  troupe logs -f web -c main',
           '  # Print recent lines from all pods labelled app=web',
           '  troupe logs -l app=web --all-containers --prefix',
+          '  # Follow all pods of a Deployment, also through a rollout',
+          '  troupe logs -f deployment/web --prefix',
+          '  # Print what its deleted pods logged, such as those of a release that was undone',
+          '  troupe logs deployment/web --deleted',
         ].join('\n'),
       );
   },
   async run(session, args, flags) {
     const target = parseLogTarget(args, flags);
-    const logOptions = parseLogOptions(flags);
+    const options = parseLogOptions(flags);
     const maxRequests = parseIntegerAtLeast(
       '--max-log-requests',
       flags.maxLogRequests ?? String(DEFAULT_MAX_LOG_REQUESTS),
       1,
     );
     const client = await session.client();
-    const pods = await findLogPods(session, client, target, flags);
-    if (pods.length === 0) session.warn(`No resources found in ${session.namespace} namespace.`);
-    const sources = listLogSources(session, pods, target, flags.allContainers === true);
-    if (flags.follow && sources.length > maxRequests) {
-      throw new UsageError(
-        `you are attempting to follow ${sources.length} log streams, ` +
-          `but maximum allowed concurrency is ${maxRequests}, ` +
-          'use --max-log-requests to increase the limit',
-      );
+    let found = await getTarget(session, client, target);
+    const selectsMany = target.kind !== undefined || target.name === undefined;
+    if (flags.follow && !flags.previous && selectsMany && !(found instanceof TroupeError)) {
+      const selection = new PodSelection(client, session.namespace, found ?? flags.selector!);
+      const follower = new PodsFollower(session, client, { selection, target, options, flags, maxRequests });
+      await follower.follow();
+      if (follower.hasFollowed || session.io.signal.aborted)
+        return follower.hasLost && !flags.ignoreErrors ? 1 : 0;
+      // The Job has finished, and its pods were deleted before.
+      found = await getTarget(session, client, target);
     }
-    const prints = sources.map((source) => () => print(session, client, source, logOptions, flags));
+    const sources = await findLogSources({ session, client, target, flags }, found);
+    if (flags.follow) checkConcurrency(sources.length, maxRequests);
+    const prints = sources.map((source) => () => printLog(session, client, source, options, flags));
     if (flags.follow) await Promise.all(prints.map((one) => one()));
     else for (const one of prints) await one();
     return 0;
   },
 };
-
-async function print(
-  session: Session,
-  client: Client,
-  source: LogSource,
-  logOptions: LogReadOptions,
-  flags: LogsFlags,
-): Promise<void> {
-  const { io } = session;
-  const { pod, container } = source;
-  const { name, namespace = 'default' } = pod.metadata;
-  const prefix = flags.prefix ? new LinePrefixer(`[pod/${name}/${container}] `) : undefined;
-  try {
-    const options = { ...logOptions, container, signal: io.signal };
-    for await (const bytes of client.logs(`${namespace}/${name}`, options)) {
-      io.stdout.write(prefix ? prefix.prefixLines(bytes) : bytes);
-      await io.stdout.drained();
-    }
-  } catch (error) {
-    if (!flags.ignoreErrors) throw error;
-    session.warn(`error: ${(error as Error).message}`);
-  } finally {
-    if (prefix) io.stdout.write(prefix.end());
-  }
-}

@@ -2,15 +2,17 @@
 // for a pod it explains the placement, with each node's filter result and score. For a Service it lists the moves of
 // its load balancer IP. Current Warnings that the cause does not cover are shown too. It also takes a NATS subject.
 
-import { exitLines, explain } from '../../client/causes.ts';
+import { exitLines, explain, readDeletedExit } from '../../client/causes.ts';
 import { type ActorFinding, diagnoseActor } from '../../client/diagnosis.ts';
 import type { Client } from '../../client/index.ts';
+import { listKeptPods } from '../../client/kept-logs.ts';
 import { qualifiedKindName } from '../../client/target.ts';
 import { findCondition } from '../../schemas/conditions.ts';
 import { type Cause, formatCause } from '../../schemas/diagnosis/diagnose.ts';
 import { currentWarnings } from '../../schemas/diagnosis/warnings.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Event } from '../../schemas/event.ts';
+import type { Kind } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { NodeVerdict, PlacementReport } from '../../schemas/placement-report.ts';
 import { ADDRESS_MOVED, addressMovesOf, type ShownMove } from '../../schemas/service/address-moves.ts';
@@ -20,6 +22,7 @@ import { UsageError } from '../errors.ts';
 import { documentText, parseOutputFormat } from '../print/output.ts';
 import { alignRows, oneLine } from '../print/table.ts';
 import { parseSelections } from '../resources.ts';
+import type { Session } from '../session.ts';
 import { formatSubject, reportSubject, subjectIn } from '../why-subject.ts';
 
 interface WhyOptions {
@@ -73,7 +76,10 @@ export const command: CommandDefinition<WhyOptions> = {
       throw new UsageError('exactly one object is required', 'why');
     const { kind, names } = selection;
     const path = kind.namespaced ? `${session.namespace}/${names[0]}` : names[0]!;
-    const object = await client.get(qualifiedKindName(kind), path);
+    const object = await client.get(qualifiedKindName(kind), path).catch(async (error) => {
+      if (hasCode(error, 'NOT_FOUND') && !output) await printDeleted(session, client, kind, names[0]!);
+      throw error;
+    });
     const { causes, exit, isPast, unread } = await explain(client, object);
     const actor = kind.isSelectableByState ? await diagnoseActor(client, kind, object) : undefined;
     const known = causes.map(({ reason }) => reason);
@@ -117,6 +123,24 @@ export const command: CommandDefinition<WhyOptions> = {
     return 0;
   },
 };
+
+/** A pod or Job that is gone may have left a log. */
+async function printDeleted(
+  session: Session,
+  client: Client,
+  { kind, plural }: Kind,
+  name: string,
+): Promise<void> {
+  if (plural !== 'pods' && plural !== 'jobs') return;
+  const pods = listKeptPods(
+    client,
+    session.namespace,
+    plural === 'pods' ? { name } : { owner: { kind, name } },
+  );
+  const { exit, unread } = await readDeletedExit(client, session.namespace, pods);
+  for (const line of [...(exit ? exitLines(exit) : []), ...(unread ? [unread] : [])])
+    session.io.stdout.write(`${oneLine(line)}\n`);
+}
 
 /** Undefined for a user who may not list nodes. */
 function placementOf(client: Client, path: string): Promise<PlacementReport | undefined> {

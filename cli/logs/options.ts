@@ -1,12 +1,15 @@
 // Converts the flags of `troupe logs` to the client's log options, with kubectl's error messages.
+import type { Client } from '../../client/index.ts';
 import { parseTimestamp } from '../../schemas/time.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
 import type { WaitFlags } from '../services/pods.ts';
+import type { Session } from '../session.ts';
 
 export interface LogsFlags extends WaitFlags {
   readonly follow?: boolean;
   readonly previous?: boolean;
+  readonly deleted?: boolean;
   readonly tail?: string;
   readonly since?: string;
   readonly sinceTime?: string;
@@ -18,6 +21,21 @@ export interface LogsFlags extends WaitFlags {
   readonly selector?: string;
   readonly maxLogRequests?: string;
   readonly ignoreErrors?: boolean;
+}
+
+export interface LogTarget {
+  /** Undefined if a selector is used. */
+  readonly name?: string;
+  /** The kind of the named workload or Service. Undefined if the name is a pod's. */
+  readonly kind?: { readonly kind: string; readonly plural: string };
+  readonly container?: string;
+}
+
+export interface LogRequest {
+  readonly session: Session;
+  readonly client: Client;
+  readonly target: LogTarget;
+  readonly flags: LogsFlags;
 }
 
 /** The default of `--tail` when pods are chosen by a selector. */

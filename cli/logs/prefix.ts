@@ -2,6 +2,8 @@
 // sources do not interleave.
 const NEWLINE = 10;
 
+export const prefixOf = (pod: string, container: string): string => `[pod/${pod}/${container}] `;
+
 export class LinePrefixer {
   readonly #prefix: Buffer;
   #partialLine: Buffer = Buffer.alloc(0);

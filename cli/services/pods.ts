@@ -81,20 +81,23 @@ export async function rankSelectedPods(
   verb: string,
   withinMs: number,
 ): Promise<Pod[]> {
+  const criteria = { namespace: session.namespace, labelSelector: podSelectorOf(object, verb) };
+  const { items } = await client.list('pods', criteria);
+  if (items.length > 0) return [...(items as Pod[])].sort(compareByRank);
+  return [await waitForFirstPod(session, client, criteria, withinMs)];
+}
+
+/** Throws a UsageError for a Service without a selector. */
+export function podSelectorOf(object: KubeObject, verb: string): string {
   const labelSelector =
     object.kind === 'Service'
       ? Object.entries((object as Service).spec?.selector ?? {})
           .map(([key, value]) => `${key}=${value}`)
           .join(',')
       : selectorText(object);
-  if (labelSelector === '') {
-    const reason = `invalid service '${object.metadata.name}': Service is defined without a selector`;
-    throw new UsageError(`cannot ${verb} a service: ${reason}`);
-  }
-  const criteria = { namespace: session.namespace, labelSelector };
-  const { items } = await client.list('pods', criteria);
-  if (items.length > 0) return [...(items as Pod[])].sort(compareByRank);
-  return [await waitForFirstPod(session, client, criteria, withinMs)];
+  if (labelSelector !== '') return labelSelector;
+  const reason = `invalid service '${object.metadata.name}': Service is defined without a selector`;
+  throw new UsageError(`cannot ${verb} a service: ${reason}`);
 }
 
 export function parsePodRunningTimeout({ podRunningTimeout = DEFAULT_WAIT }: WaitFlags): number {

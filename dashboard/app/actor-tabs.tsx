@@ -9,6 +9,7 @@ import { type Actor, POLL_MS } from './actor.ts';
 import { ActorChart, MessageList } from './actor-parts.tsx';
 import { apiUrl } from './api.ts';
 import { CallList } from './call-list.tsx';
+import { DeletedPodLogs, hasPods } from './deleted-pods.tsx';
 import { Empty, Loaded } from './notices.tsx';
 import { canSendTo, isUsersActor, timeText, usePage } from './page.ts';
 import { Logs } from './pod-parts.tsx';
@@ -31,6 +32,7 @@ const TABS = [
   { id: 'yaml', title: 'YAML', Content: Yaml },
   { id: 'log', title: 'Log', Content: Log, isPresentOnly: true },
   { id: 'events', title: 'Events', Content: Events, isPresentOnly: true },
+  { id: 'deleted', title: 'Deleted pods', Content: DeletedPodLogs, isPresentOnly: true },
   { id: 'why', title: 'Scheduling', Content: Scheduling, isPresentOnly: true, isForPods: true },
   { id: 'send', title: 'Send', Content: SendForm },
 ];
@@ -43,9 +45,11 @@ export function ActorTabs({ actor, summary }: TabProps & { readonly summary?: VN
   const tabs = TABS.filter(
     ({ isForPods, isForHandlers, isPresentOnly }) =>
       (actor.hasHandlers || !isForHandlers) && (isPod || !isForPods) && (isPresent || !isPresentOnly),
-  ).filter(({ id }) =>
-    id === 'send' ? canSendTo(page, actor.key) : id !== 'log' || isUsersActor(page, actor.key),
-  );
+  )
+    .filter(({ id }) => id !== 'deleted' || hasPods(actor.key))
+    .filter(({ id }) =>
+      id === 'send' ? canSendTo(page, actor.key) : id !== 'log' || isUsersActor(page, actor.key),
+    );
   const item = actor.details.data?.item;
   const first = isPod && item?.health === 'bad' && !item.node ? 'why' : undefined;
   const current = tabs.find(({ id }) => id === (route.tab ?? first)) ?? tabs[0]!;

@@ -166,7 +166,7 @@ export function Logs({ actor: { key, details } }: { readonly actor: Actor }): VN
 }
 
 /** It stays at the end until the user scrolls up. */
-function LogLines({ text, search }: { readonly text: string; readonly search: string }): VNode {
+export function LogLines({ text, search }: { readonly text: string; readonly search: string }): VNode {
   const box = useRef<HTMLPreElement>(null);
   const isAtEnd = useRef(true);
   const shown = text

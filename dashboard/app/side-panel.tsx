@@ -5,6 +5,7 @@ import { isRoutine } from '../model/conversation.ts';
 import { isUnhealthy } from '../model/states.ts';
 import { useActor } from './actor.ts';
 import { ActorChart, ActorTitle, MessageList } from './actor-parts.tsx';
+import { DeletedPodLogs, hasPods } from './deleted-pods.tsx';
 import { HandlerState } from './handler-cards.tsx';
 import { canSendTo, usePage } from './page.ts';
 import { Containers, Logs } from './pod-parts.tsx';
@@ -20,6 +21,7 @@ export function SidePanel({ object }: { readonly object: string }): VNode {
   const item = page.items.get(object);
   // The actor of a pod is `running` also while its containers fail.
   const showsPod = object.startsWith('pods.') && (route.view === 'map' || (!!item && isUnhealthy(item)));
+  const hasFailed = route.at === undefined && !page.session.run && hasPods(object) && item?.health === 'bad';
   const hasLog = route.at === undefined && !page.session.run && !!item?.node;
   // In a narrow window, the panel takes the lower part of the map.
   useEffect(() => {
@@ -41,6 +43,7 @@ export function SidePanel({ object }: { readonly object: string }): VNode {
       ) : (
         <>
           {actor.hasHandlers ? <HandlerState actor={actor} /> : <ActorChart actor={actor} isCompact />}
+          {hasFailed && <DeletedPodLogs key={object} actor={actor} isCompact />}
           <MessageList actor={actor} lines={actor.lines.filter((line) => !isRoutine(line)).slice(-count)} />
         </>
       )}

@@ -227,3 +227,19 @@ export interface EventRow {
 
 /** The filter of a table is a field selector if it matches this, and otherwise a list of words. */
 export const FIELD_SELECTOR = /^(state|recordVersion|(metadata|spec|status)\.[^\s=!]+)\s*!?=/;
+
+/** The deleted pods of a workload whose logs are kept, newest first. */
+export interface DeletedPods {
+  readonly pods: readonly {
+    readonly name: string;
+    readonly uid: string;
+    readonly deletedAtMs: number;
+    readonly container: string;
+    /** Set if the container has failed. */
+    readonly exitCode?: number;
+  }[];
+  /** The last lines of one of them. */
+  readonly shown?: { readonly uid: string; readonly text: string };
+  /** Names the nodes that could not be asked. */
+  readonly unread?: string;
+}

@@ -27,6 +27,7 @@ import { familyOf } from '../model/map.ts';
 import { containerStates } from '../model/pod-history.ts';
 import type {
   ActorHistory,
+  DeletedPods,
   EventList,
   EventRow,
   FailureReport,
@@ -42,6 +43,7 @@ import type {
 import { actorKinds, mapItemOf, mappedKinds, storedPlural } from '../model/summary.ts';
 import { tablePage } from './actor-table.ts';
 import { isLargeKind } from './census.ts';
+import { deletedPodsOf } from './deleted-pods.ts';
 import { eventRowOf, newestEvents } from './events.ts';
 import { Feed, problemOf } from './feed.ts';
 import { keyIn, namespaceIn } from './queries.ts';
@@ -354,6 +356,10 @@ class ClusterSource implements Source {
     for await (const part of this.#client.logs(podPath(key), { ...LOG_LIMITS, container, previous }))
       parts.push(Buffer.from(part));
     return stripVTControlCharacters(Buffer.concat(parts).toString());
+  }
+
+  async deletedPods(key: string, uid: string | undefined): Promise<DeletedPods> {
+    return deletedPodsOf(this.#client, (await this.object(key, undefined)).object, uid);
   }
 
   why(key: string): Promise<PlacementReport> {

@@ -99,6 +99,11 @@ export const QUERIES: ReadonlyMap<string, Query> = new Map<string, Query>([
     async (source, params) =>
       (await source.allEvents?.(namespaceIn(params), params.has('warnings'))) ?? notRecorded(),
   ],
+  [
+    'deleted',
+    async (source, params) =>
+      (await source.deletedPods?.(keyIn(params), params.get('uid') ?? undefined)) ?? notRecorded(),
+  ],
   ['traffic', async (source, params) => (await source.traffic?.(keyIn(params))) ?? notRecorded()],
   ['usage', async (source, params) => (await source.usage?.(keyIn(params))) ?? notRecorded()],
   ['why', (source, params) => source.why(keyIn(params))],

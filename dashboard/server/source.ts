@@ -10,6 +10,7 @@ import type { PlacementReport } from '../../schemas/placement-report.ts';
 import type { PodMetrics } from '../../schemas/usage.ts';
 import type {
   ActorHistory,
+  DeletedPods,
   EventList,
   EventRow,
   FailureReport,
@@ -50,6 +51,8 @@ export interface Source {
   /** Absent in a replay, as are the other optional methods. */
   failures?(namespace: string): Promise<FailureReport>;
   allEvents?(namespace: string, isWarningsOnly: boolean): Promise<EventList>;
+  /** `uid` selects the pod whose last lines are shown. */
+  deletedPods?(key: string, uid: string | undefined): Promise<DeletedPods>;
   usage?(key: string): Promise<PodMetrics['containers']>;
   traffic?(key: string): Promise<Pick<PodMetrics, 'nats'>>;
   operations?(namespace: string): Promise<OperationRow[]>;

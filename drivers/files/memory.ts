@@ -45,12 +45,18 @@ export class MemoryFiles implements Files {
   }
 
   async rename(from: string, to: string): Promise<void> {
-    const content = this.contents.get(checkPath(from));
+    const source = checkPath(from);
     const target = checkPath(to);
-    if (!content) throw new TroupeError('NOT_FOUND', `there is no file "${from}"`);
-    this.contents.delete(from);
-    this.notifyWatchers(from);
-    this.put(target, content);
+    const moved = this.contents.has(source)
+      ? [source]
+      : [...this.contents.keys()].filter((file) => file.startsWith(`${source}/`));
+    if (moved.length === 0) throw new TroupeError('NOT_FOUND', `there is no file "${from}"`);
+    for (const file of moved) {
+      const content = this.contents.get(file)!;
+      this.contents.delete(file);
+      this.notifyWatchers(file);
+      this.put(target + file.slice(source.length), content);
+    }
   }
 
   async sizeBytes(path: string): Promise<number | undefined> {

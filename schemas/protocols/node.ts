@@ -3,6 +3,7 @@
 // duplicated or delayed messages are harmless.
 import * as t from 'io-ts';
 import { meta } from '../meta.ts';
+import { PodOrigin } from './kept-logs.ts';
 
 export const HostPort = t.type({ port: t.number, protocol: t.string, hostIP: t.string }, 'HostPort');
 export type HostPort = t.TypeOf<typeof HostPort>;
@@ -79,6 +80,7 @@ export const Run = t.intersection(
   [
     t.type({ pod: t.UnknownRecord, fence: t.number }),
     t.partial({
+      origin: PodOrigin,
       policyRevision: meta(t.number, 'Start no container before the NetworkPolicies of this revision apply.'),
       automount: meta(t.UnknownRecord, "The pod's API token volume. Agents without tokens ignore it."),
     }),
@@ -91,14 +93,11 @@ export type Run = t.TypeOf<typeof Run>;
 export const TokenKey = t.type({ keyId: t.string }, 'TokenKey');
 
 /** `stop`: terminates a pod. The agent replies with `gone: true` once the pod is fully removed. */
-export const Stop = t.type(
-  {
-    uid: t.string,
-    namespace: t.string,
-    name: t.string,
-    graceSeconds: t.number,
-    fence: t.number,
-  },
+export const Stop = t.intersection(
+  [
+    t.type({ uid: t.string, namespace: t.string, name: t.string, graceSeconds: t.number, fence: t.number }),
+    t.partial({ origin: PodOrigin }),
+  ],
   'Stop',
 );
 export type Stop = t.TypeOf<typeof Stop>;
@@ -118,6 +117,11 @@ export const LogsRequest = t.intersection(
       sinceTime: t.string,
       sinceSeconds: t.number,
       limitBytes: t.number,
+      run: meta(Counter, 'Selects the run with this restart count, instead of the last or the previous one.'),
+      kept: meta(
+        t.type({ namespaceUid: t.string, name: t.string, uid: t.string }),
+        'Selects a deleted pod. `uid`, `namespace` and `name` are then empty.',
+      ),
     }),
   ],
   'LogsRequest',

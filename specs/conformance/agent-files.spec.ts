@@ -76,6 +76,18 @@ describe.each(selectSides(Object.keys(sides)))('files: %s', (name) => {
     await files.remove('log');
   });
 
+  test('renames a directory with all that it contains', async () => {
+    const { files } = side;
+    await files.write('from/pod/main/0.log', bytes('line'));
+    await files.write('from/pod2/main/0.log', bytes('other'));
+    await files.write('to/pod.json', bytes('{}'));
+    await files.rename('from/pod', 'to/pod');
+    expect([await files.list('from'), await files.list('to')]).toEqual([['pod2'], ['pod', 'pod.json']]);
+    expect(text((await files.read('to/pod/main/0.log'))!)).toBe('line');
+    await expect(files.rename('from/pod', 'to/x')).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    for (const folder of ['from', 'to']) await files.remove(folder);
+  });
+
   test('truncates a byte range at the end of the file', async () => {
     const { files } = side;
     await files.write('log', bytes('0123456789'));

@@ -113,6 +113,7 @@ export class FakeAgent {
       return { accepted: true, gone: false };
     }
     if (verb === 'usage') return this.usage;
+    if (verb === 'keptlogs') return { pods: [], omitted: 0 };
     if (this.neverTerminates) return { accepted: true, gone: false };
     const pod = this.running.get(body.uid);
     this.running.delete(body.uid);

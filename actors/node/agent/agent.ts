@@ -18,6 +18,7 @@ import type { PressureOptions } from './eviction/eviction-manager.ts';
 import { DEFAULT_EVICTION_HARD, type Pressure } from './eviction/thresholds.ts';
 import { NodeImages } from './images/node-images.ts';
 import { AGENT_LIMITS, type AgentLimits } from './limits.ts';
+import { KeptLogs } from './logs/kept-logs.ts';
 import { serveScrapes } from './metrics/scrapes.ts';
 import { NodeNetworking, type RealNetworkDrivers } from './network/networking.ts';
 import { ServiceInformer } from './network/services/informer.ts';
@@ -145,6 +146,7 @@ class RunningAgent implements ManagedAgent {
       drainEndpoints: (pod: Pod, sandbox: SandboxInfo | undefined, maxMs: number) =>
         this.networking.drainPod(pod, sandbox, maxMs),
       prober,
+      keptLogs: new KeptLogs({ ...own, deletedAmong: client.deletedNamespaces }),
       recordEvent: this.recordEvent,
       cgroupRoot: options.cgroupRoot ?? '/troupe',
       cgroups: options.cgroups ?? new MemoryCgroups(),
@@ -249,17 +251,23 @@ class RunningAgent implements ManagedAgent {
       onReconnected: () => {
         podWorkers.confirm();
         membership.check();
+        void this.scope.keptLogs.checkNamespaces();
       },
       onDeleted: () => membership.check(),
     });
     this.closers.push(offStatus, () => this.heartbeat?.stop());
     void this.scope.runtime.watch();
+    void this.scope.keptLogs.run();
     this.watchShares();
     this.services.start();
     const loading = membership.load();
     this.adopting = loading.then(() => this.adopt());
     this.networking.start(this.adopting);
     void membership.run(loading);
+    membership.joined.then(
+      () => this.scope.keptLogs.checkNamespaces(),
+      () => {},
+    );
     Promise.all([this.adopting, membership.joined])
       .then(() => this.adopting)
       .then(
@@ -324,6 +332,7 @@ class RunningAgent implements ManagedAgent {
       podWorkers,
       mountsTokens: this.options.mountsTokens,
       podTokens: this.scope.podTokens,
+      keptLogs: scope.keptLogs,
       isOpen: () => this.membership.isOpen && !podWorkers.isSuspended,
       epoch: () => this.client.epoch,
       onNodeNameTaken: () => this.membership.check(),
@@ -479,5 +488,6 @@ class RunningAgent implements ManagedAgent {
     this.registration.retryNow();
     this.references.refreshAll();
     this.networking.retryNow();
+    void this.scope.keptLogs.checkNamespaces();
   }
 }

@@ -64,6 +64,13 @@ export interface AgentLimits {
   readonly logCheckMs: number;
   /** How long the runtime may still flush buffered output to a rotated log file. */
   readonly logSettleMs: number;
+  /** How long the logs of a deleted pod are kept. */
+  readonly keptLogMs: number;
+  /** The budget for the logs of deleted pods, in bytes and in pods. */
+  readonly keptLogBytes: number;
+  readonly keptLogPods: number;
+  /** Interval for removing kept logs that have expired, or whose namespace was deleted unnoticed. */
+  readonly keptLogCheckMs: number;
   /** First and maximum delay between checks of an unavailable runtime. */
   readonly runtimeRetryInitialMs: number;
   readonly runtimeRetryMaxMs: number;
@@ -154,6 +161,10 @@ export const AGENT_LIMITS: AgentLimits = {
   logFiles: 5,
   logCheckMs: 10_000,
   logSettleMs: 200,
+  keptLogMs: 86_400_000,
+  keptLogBytes: 256 * 1024 * 1024,
+  keptLogPods: 1_000,
+  keptLogCheckMs: 300_000,
   runtimeRetryInitialMs: 100,
   runtimeRetryMaxMs: 5_000,
   relistMs: 60_000,

@@ -19,6 +19,7 @@ import { containerMachine } from './container/machine.ts';
 import type { ContainerContext } from './container/run.ts';
 import type { ImagePullRequest, ImagePullResult } from './images/puller.ts';
 import type { AgentLimits } from './limits.ts';
+import type { KeptLogs } from './logs/kept-logs.ts';
 import type { PodCheckpoint } from './pod/checkpoint.ts';
 import type { Resolver } from './pod/dns.ts';
 import type { PodContext, SandboxInfo } from './pod/events.ts';
@@ -85,6 +86,7 @@ export interface NodeScope {
   /** Resolves when `resolver` has the cluster's DNS server; undefined if there is nothing to wait for. */
   readonly awaitClusterDns?: () => Promise<void> | undefined;
   readonly prober: Prober;
+  readonly keptLogs: KeptLogs;
   readonly images: ImageManager;
   readonly announce: Announce;
   readonly recordEvent: RecordEvent;

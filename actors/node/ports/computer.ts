@@ -19,7 +19,7 @@ export interface Files {
   list(path: string): Promise<string[]>;
   /** Removes a file, or a directory recursively. Does nothing if it does not exist. */
   remove(path: string): Promise<void>;
-  /** Renames a file atomically. Open handles stay valid. Errors: NOT_FOUND. */
+  /** Renames a file, or a directory to a new name, atomically. Open handles stay valid. Errors: NOT_FOUND. */
   rename(from: string, to: string): Promise<void>;
   /** The file's size, or undefined if it does not exist. */
   sizeBytes(path: string): Promise<number | undefined>;

@@ -6,7 +6,7 @@ import { servedKind, unknownKind } from '../registry/discovery.ts';
 import type { Registry } from '../registry/registry.ts';
 
 /** Verbs that can address a collection. */
-const COLLECTION_VERBS = new Set(['list', 'watch', 'usage', 'inspect', 'failures']);
+const COLLECTION_VERBS = new Set(['list', 'watch', 'usage', 'inspect', 'failures', 'keptlogs']);
 
 /** Errors: `BAD_REQUEST`, and that of an unknown kind. */
 export function addressedKind(registry: Registry, { plural, namespace, name, verb }: ApiAddress): Kind {

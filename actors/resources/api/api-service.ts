@@ -67,7 +67,7 @@ export interface ApiServiceOptions {
 }
 
 const HELD = /\.api\.(wait|followlog)\./;
-const READS = ['get', 'list', 'watch', 'history', 'usage', 'inspect', 'failures'] as const;
+const READS = ['get', 'list', 'watch', 'history', 'usage', 'inspect', 'failures', 'keptlogs'] as const;
 
 export class ApiService {
   readonly telemetry: ApiTelemetry;
@@ -257,6 +257,8 @@ export class ApiService {
         return undefined;
       case 'usage':
         return this.usage(request);
+      case 'keptlogs':
+        return { value: await this.keptLogs(request) };
       default:
         if (ACTOR_VERBS.includes(address.verb)) return handleActorVerb(host, request);
         if (this.kindVerbs.has(address.verb)) return this.performKindVerb(request);
@@ -416,6 +418,13 @@ export class ApiService {
     return usage(host, address, options);
   }
 
+  private keptLogs({ kind, address, options }: AddressedRequest): Promise<object> {
+    const { host } = this.options;
+    const keptLogs = host.registry.get(kind.plural)?.keptLogs;
+    if (!keptLogs) throw new TroupeError('UNSUPPORTED', `${kind.plural} have no kept logs`);
+    return keptLogs.list(host, address, options);
+  }
+
   /** Forwards a stream request to the object's node. Unless the client asks for a rendezvous, this host relays. */
   private async stream({ address, message, user }: AddressedRequest): Promise<void> {
     const { host } = this.options;
@@ -425,8 +434,11 @@ export class ApiService {
       const others = host.registry.all.flatMap((one) => (one.streamTargets?.[verb] ? one.kind.plural : []));
       throw new TroupeError('UNSUPPORTED', `${plural} do not support ${verb}: only ${others.join(', ')} do`);
     }
-    const object = await this.reads.objectWithUid(address, message.headers[HEADER.objectUid]);
-    const { node, body } = streamTarget(verb, object, decode(message.data));
+    const given = decode(message.data);
+    const kept = verb === 'logs' && Object(given).kept !== undefined && host.registry.get(plural)?.keptLogs;
+    const { node, body } = kept
+      ? await kept.target(host, address, given as object)
+      : streamTarget(verb, await this.reads.objectWithUid(address, message.headers[HEADER.objectUid]), given);
     await admitAction(address, { body, options: {}, user, warn: () => {} }, host);
     const request = { subject: host.subjects.node(node, verb), data: encode(body), headers: message.headers };
     if (message.headers[HEADER.rendezvous] === RENDEZVOUS_REQUESTED)

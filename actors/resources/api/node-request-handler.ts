@@ -1,12 +1,16 @@
 // Handles the node messages that are neither actor messages nor API requests. It authorizes and forwards facts about a
-// node's pods, and answers requests for the cluster's configuration. Any host serves any node.
-import { asTroupeError, encode, respondError } from '../../../messaging/envelope.ts';
+// node's pods, and answers requests about the cluster's configuration and namespaces. Any host serves any node.
+import { asTroupeError, decode, encode, respondError } from '../../../messaging/envelope.ts';
+import { keyOf } from '../../../messaging/identity.ts';
 import type { Message } from '../../../messaging/ports.ts';
 import { parseNodeFact, parseNodeRequestSubject } from '../../../messaging/subjects.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { decodeOrThrow } from '../../../schemas/or-throw.ts';
+import { Namespaces } from '../../../schemas/protocols/kept-logs.ts';
 import { RELEASE } from '../../../schemas/version.ts';
 import type { Runtime } from '../../runtime/index.ts';
 import type { NodeRules } from '../definition/node-rules.ts';
+import type { ResourceHost } from '../registry/registry.ts';
 
 /** The queue group that spreads these messages over the hosts. */
 const QUEUE_GROUP = 'q';
@@ -31,12 +35,12 @@ export interface ClusterShape {
 }
 
 /** Serves until the host stops. */
-export function serveNodeRequests(host: Runtime, rules: NodeRules, shape: ClusterShape): void {
+export function serveNodeRequests(host: Runtime & ResourceHost, rules: NodeRules, shape: ClusterShape): void {
   const { bus } = host.world;
   const { facts, cluster } = host.subjects.fromNodes;
   const subscriptions = [
     bus.subscribe(facts, (message) => void forwardFact(host, rules, message), { queue: QUEUE_GROUP }),
-    bus.subscribe(cluster, (message) => answer(shape, message), { queue: QUEUE_GROUP }),
+    bus.subscribe(cluster, (message) => void answer(host, shape, message), { queue: QUEUE_GROUP }),
   ];
   for (const one of subscriptions) host.stopped.addEventListener('abort', () => one.unsubscribe());
 }
@@ -53,12 +57,25 @@ async function forwardFact({ world, subjects }: Runtime, rules: NodeRules, messa
   }
 }
 
-function answer(shape: ClusterShape, message: Message): void {
+async function answer(host: ResourceHost, shape: ClusterShape, message: Message): Promise<void> {
   try {
     const { verb } = parseNodeRequestSubject(message.subject);
-    if (verb !== 'shape') throw new TroupeError('UNSUPPORTED', `unknown node request "${verb}"`);
-    message.respond(encode({ ...shape, troupe: RELEASE }));
+    if (verb === 'shape') message.respond(encode({ ...shape, troupe: RELEASE }));
+    else if (verb === 'deleted') message.respond(encode(await deletedNamespaces(host, decode(message.data))));
+    else throw new TroupeError('UNSUPPORTED', `unknown node request "${verb}"`);
   } catch (error) {
     respondError(message, asTroupeError(error));
   }
+}
+
+/** A terminating namespace counts as deleted. */
+async function deletedNamespaces({ view, registry }: ResourceHost, body: unknown): Promise<Namespaces> {
+  const { namespaces } = decodeOrThrow(Namespaces, body, 'a list of namespaces');
+  await view.freshness.confirm();
+  const isDeleted = ({ name, uid }: { name: string; uid: string }) => {
+    const found = view.get(keyOf({ plural: registry.namespaceKind!.plural, namespace: '', name }))?.record
+      .object.metadata;
+    return found?.uid !== uid || found.deletionTimestamp !== undefined;
+  };
+  return { namespaces: namespaces.filter(isDeleted) };
 }

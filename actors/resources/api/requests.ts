@@ -23,6 +23,7 @@ export const READ_VERBS = new Set([
   'inspect',
   'failures',
   'usage',
+  'keptlogs',
   'why',
   'measure',
 ]);

@@ -112,6 +112,11 @@ interface ResourceFields<Own> {
   readonly subresources?: Readonly<Record<string, Subresource<Own>>>;
   /** @internal Serves the verb `usage`. An empty name selects what a list with these options would return. */
   readonly usage?: (host: VerbHost, id: ActorId, options: Record<string, unknown>) => Promise<ActorResponse>;
+  /** @internal Serves the verb `keptlogs`, and selects the node for a `logs` request with the option `kept`. */
+  readonly keptLogs?: {
+    list(host: VerbHost, id: ActorId, options: Record<string, unknown>): Promise<object>;
+    target(host: VerbHost, id: ActorId, request: object): Promise<{ node: string; body: object }>;
+  };
   /** @internal By stream verb, such as `logs`: selects the node that serves it. Errors: `BAD_REQUEST`. */
   readonly streamTargets?: Readonly<
     Record<string, (verb: string, object: Own, request: unknown) => { node: string; body: object }>

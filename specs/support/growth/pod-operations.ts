@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import { packBytes } from '../../../client/copy/pack.ts';
 import { importImage } from '../../../client/images/import.ts';
+import { listKeptPods } from '../../../client/kept-logs.ts';
 import type { SimulatedProgram } from '../../../drivers/simulated/runtime-program.ts';
 import { digestOf, imageOf } from '../../../lab/registry/image.ts';
 import { startSimulatedNode } from '../../../library/simulated-node.ts';
@@ -56,6 +57,9 @@ export async function measurePodOperations(sizes: typeof POD_SIZES) {
   const spec = { containers: [{ name: 'main', image: 'app' }] };
   for (const at of range(sizes.pods))
     await clock.until(client.resource('pods').create({ metadata: { name: `p${at}` }, spec }));
+  await clock.until(client.resource('pods').create({ metadata: { name: 'deleted' }, spec }));
+  await clock.advance(5_000);
+  await clock.until(client.delete('pods', 'deleted'));
   const overNats = await clock.until(prepareNatsOperations(cluster));
   await clock.advance(30_000);
 
@@ -76,6 +80,8 @@ export async function measurePodOperations(sizes: typeof POD_SIZES) {
     copyIn: () => pod.copyIn(`${local}/file`, '/').then(hasReceived),
     logs: async () => (await text(pod.logs({ waitForStart: true }))) === 'started\n',
     importImage: async () => (await importImage(client, await archiveOf(content), {}, false)).length === 1,
+    'list kept logs': async () =>
+      (await listKeptPods(client, 'default', { name: 'deleted' })).pods.length === 1,
   };
   const costs: Record<string, Counts> = {};
   try {

@@ -57,14 +57,6 @@ test('a selector prints the last 10 lines of each matching pod unless --tail is 
     out: '',
     err: 'No resources found in default namespace.\n',
   });
-  const followed = await rig.run('logs -f -l app=web -c a --prefix');
-  expect(followed.out.split('\n').sort()).toEqual([
-    '',
-    '[pod/one/a] a 10',
-    '[pod/one/a] unended',
-    '[pod/two/a] a 10',
-    '[pod/two/a] unended',
-  ]);
 });
 
 test.each([
@@ -74,7 +66,7 @@ test.each([
   ['logs one --tail=-2', '--tail must be greater than or equal to -1: "-2"'],
   ['logs one --max-log-requests=0', '--max-log-requests must be greater than or equal to 1: "0"'],
   [
-    'logs -f -l app=web --all-containers',
+    'logs -f -l app=web --all-containers --max-log-requests=5',
     'you are attempting to follow 6 log streams, but maximum allowed concurrency is 5, ' +
       'use --max-log-requests to increase the limit',
   ],

@@ -8,6 +8,7 @@ import { type ActorId, shardOf } from '../../../../messaging/identity.ts';
 import type { World } from '../../../../messaging/ports.ts';
 import { type Subjects, subjectsOf } from '../../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
+import type { Namespaces } from '../../../../schemas/protocols/kept-logs.ts';
 import type {
   NodeSupport,
   PodCredentialReply,
@@ -68,6 +69,10 @@ export class AgentClient {
 
   readonly requestToken = (account: ActorId, spec: TokenRequestSpec): Promise<TokenRequest> =>
     this.callApi('token', account, { spec }) as Promise<TokenRequest>;
+
+  /** Asks any host which of these namespaces are deleted. */
+  readonly deletedNamespaces = (namespaces: Namespaces): Promise<Namespaces> =>
+    this.request(this.subjects.fromNode(this.node).cluster('deleted'), namespaces) as Promise<Namespaces>;
 
   /** Requests the NetworkPolicy rules for this node's pods from any host. */
   policies(): Promise<unknown> {

@@ -78,7 +78,7 @@ export const readLogs = (value: unknown): LogsRequest => read(LogsRequest, value
 export function readRun(
   value: unknown,
   mountsTokens = false,
-): { pod: Pod; fence: number; policyRevision?: number } {
+): { pod: Pod } & Pick<Run, 'fence' | 'policyRevision' | 'origin'> {
   const run = read(Run, value);
   const pod = run.pod as Pod;
   checkUid(pod.metadata?.uid);
@@ -92,5 +92,5 @@ export function readRun(
     throw new TroupeError('BAD_REQUEST', 'spec.containers: must list containers whose names are DNS labels');
   }
   if (mountsTokens && run.automount) addAutomount(pod.spec!, run.automount as unknown as Automount);
-  return { pod, fence: run.fence, policyRevision: run.policyRevision };
+  return { pod, fence: run.fence, policyRevision: run.policyRevision, origin: run.origin };
 }

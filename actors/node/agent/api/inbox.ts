@@ -6,6 +6,7 @@ import type { Family } from '../../../../messaging/telemetry/metrics.ts';
 import { respondMetrics } from '../../../../messaging/telemetry/scrape.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { decodeOrThrow } from '../../../../schemas/or-throw.ts';
+import { KeptLogsRequest } from '../../../../schemas/protocols/kept-logs.ts';
 import { LogFilesRequest } from '../../../../schemas/protocols/log-files.ts';
 import { type OfferAnswer, TokenKey } from '../../../../schemas/protocols/node.ts';
 import { RateRequest } from '../../../../schemas/service/request-rate.ts';
@@ -29,6 +30,7 @@ export interface InboxOptions {
   readonly podWorkers: PodWorkers;
   readonly mountsTokens?: boolean;
   readonly podTokens?: NodeScope['podTokens'];
+  readonly keptLogs: NodeScope['keptLogs'];
   /** False until the pod network is ready. */
   readonly isOpen: () => boolean;
   /** Handles the streaming verbs and sends their replies. */
@@ -82,9 +84,9 @@ async function perform(options: InboxOptions, verb: string, message: Message): P
         : ({ granted: false, reason: NOT_READY } satisfies OfferAnswer);
     }
     case 'run': {
-      const { pod, fence, policyRevision } = readRun(body, options.mountsTokens);
+      const { pod, fence, ...terms } = readRun(body, options.mountsTokens);
       if (!isOpen()) throw new TroupeError('UNAVAILABLE', `node "${node}" is not ready to run pods`);
-      return podWorkers.run(pod, fence, policyRevision);
+      return podWorkers.run(pod, fence, terms);
     }
     case 'stop':
       return podWorkers.stop(readStop(body));
@@ -106,6 +108,11 @@ async function perform(options: InboxOptions, verb: string, message: Message): P
     }
     case 'logfiles':
       return readLogFiles(podWorkers, decodeOrThrow(LogFilesRequest, body, 'a request for log files'));
+    case 'keptlogs':
+      return options.keptLogs.list(decodeOrThrow(KeptLogsRequest, body, 'a request for kept logs'));
+    case 'drained':
+      await options.keptLogs.checkNamespaces(String(Object(body).namespace));
+      return {};
     case 'counters':
       return options.counters(decodeOrThrow(CountersRequest, body ?? {}, 'a request for counters'));
     default: {

@@ -1,6 +1,6 @@
 // The eviction manager: monitors the computer's resources, reports the node's pressure conditions, and evicts one pod
-// per check while a threshold is met. Under disk pressure, dead containers and unused images are removed first. A
-// condition persists for a transition period, so that evicted pods are not scheduled straight back.
+// per check while a threshold is met. Under disk pressure, the logs of deleted pods, dead containers and unused images
+// are removed first. A condition persists for a transition period, so that evicted pods do not return at once.
 
 import { backgroundOf } from '../../../../messaging/background-clock.ts';
 import { containersOf } from '../../../../schemas/pod/containers.ts';
@@ -62,7 +62,8 @@ export class EvictionManager {
     const message = `Attempting to reclaim ${first.resource}`;
     node.recordEvent(nodeReference(node.node), { type: 'Warning', reason: 'EvictionThresholdMet', message });
     let remaining: Shortage | undefined = first;
-    for (const reclaim of [() => this.removeDeadContainers(), reclaimImageSpace]) {
+    const reclaims = [() => node.keptLogs.removeAll(), () => this.removeDeadContainers(), reclaimImageSpace];
+    for (const reclaim of reclaims) {
       if (remaining?.pressure === 'DiskPressure' && (await reclaim()))
         remaining = await this.awaitReclaim(remaining);
     }

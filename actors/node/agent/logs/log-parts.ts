@@ -11,7 +11,7 @@ export interface LogParts {
   readonly hasNewest: boolean;
 }
 
-export async function listLogParts(files: Files, path: string): Promise<LogParts> {
+export async function listLogParts(files: Pick<Files, 'list'>, path: string): Promise<LogParts> {
   const slash = path.lastIndexOf('/');
   const name = path.slice(slash + 1);
   const names = await files.list(path.slice(0, slash));

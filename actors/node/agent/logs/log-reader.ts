@@ -3,13 +3,12 @@
 // up again.
 
 import type { Semaphore } from '../../../../messaging/semaphore.ts';
-import type { Files } from '../../ports/computer.ts';
 import type { AgentLimits } from '../limits.ts';
 import type { PodWorker } from '../pod/worker.ts';
 import { type LogFormat, LogFormatter, tailStart } from './log-lines.ts';
 import { type LogParts, listLogParts, partPath } from './log-parts.ts';
 import type { LogRotationState } from './log-rotation.ts';
-import type { LogSource } from './log-source.ts';
+import type { LogFiles, LogSource } from './log-source.ts';
 
 /** `send` resolves when the client can accept more data. */
 export interface LogSink {
@@ -17,7 +16,7 @@ export interface LogSink {
 }
 
 export interface LogReaderOptions {
-  readonly files: Files;
+  readonly files: LogFiles;
   /** Shared by all readers of the node. */
   readonly reads: Semaphore;
   readonly limits: AgentLimits;
@@ -84,6 +83,8 @@ export class LogReader {
   /** Sends the log and follows it until the container exits. */
   async follow(worker: PodWorker, signal: AbortSignal): Promise<void> {
     const { files, source } = this.options;
+    // The folder of a pod that is being removed cannot be watched.
+    if (!source.isLive()) return this.read(signal);
     const watching = new AbortController();
     const abortIfDone = () => {
       if (signal.aborted || !source.isLive()) watching.abort();

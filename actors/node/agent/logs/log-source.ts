@@ -1,11 +1,17 @@
 // Resolves a logs request to a log file, or throws kubelet's error message if there is none.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { allContainersOf } from '../../../../schemas/pod/containers.ts';
+import type { KeptPod } from '../../../../schemas/protocols/kept-logs.ts';
 import type { LogsRequest } from '../../../../schemas/protocols/node.ts';
+import type { Files } from '../../ports/computer.ts';
 import { logPathOf } from '../container/config.ts';
 import type { Observation } from '../container/run.ts';
 import { logFolderOf } from '../pod/sandbox.ts';
 import type { PodWorker } from '../pod/worker.ts';
+import type { NodeScope } from '../scope.ts';
+import { keptFolderOf } from './kept-record.ts';
+
+export type LogFiles = Pick<Files, 'list' | 'sizeBytes' | 'readRange' | 'changes'>;
 
 export interface LogSource {
   /** Relative to the agent's private directory. */
@@ -14,7 +20,10 @@ export interface LogSource {
   isLive(): boolean;
 }
 
-/** Throws BAD_REQUEST. The container name may be empty if the pod has only one container. */
+/**
+ * The container name may be empty if the pod has only one container. Errors: `BAD_REQUEST`; for the option `run`,
+ * `CONFLICT` if that run has not started, and `GONE` if its log is removed.
+ */
 export function resolveLogSource(worker: PodWorker, request: LogsRequest): LogSource {
   const { pod } = worker;
   const spec = pod.spec!;
@@ -32,12 +41,72 @@ export function resolveLogSource(worker: PodWorker, request: LogsRequest): LogSo
       `container "${container}" in pod "${podName}" is terminated, and was removed to free disk space`,
     );
   }
-  const run = request.previous ? previousRun(worker, container) : currentRun(worker, container);
+  const run = selectRun(worker, container, request);
   const isLive = () => {
     const current = worker.unit(container)?.state.context.current;
-    return current?.id === run.id && current.state === 'running' && !worker.isGone && !worker.isDetached;
+    return current?.attempt === run && current.state === 'running' && !worker.isGone && !worker.isDetached;
   };
-  return { path: `${logFolderOf(pod)}/${logPathOf(container, run.attempt)}`, isLive };
+  return { path: `${logFolderOf(pod)}/${logPathOf(container, run)}`, isLive };
+}
+
+/** It has the errors of {@link resolveLogSource}. */
+export function resolveKeptSource(pod: KeptPod, request: LogsRequest): LogSource {
+  const container = request.container || pod.defaultContainer;
+  const runs = pod.containers.find(({ name }) => name === container)?.runs ?? [];
+  const where = `container "${container}" in the deleted pod "${pod.name}"`;
+  if (request.run !== undefined && request.run > (runs.at(-1)?.run ?? -1))
+    throw unstartedRun(container, pod.name, request.run);
+  if (runs.length === 0) throw badRequest(`${where} has no log`);
+  const run = request.run ?? runs.at(request.previous ? -2 : -1)?.run;
+  if (run === undefined) throw badRequest(`previous terminated ${where} not found`);
+  if (run < runs[0]!.run) throw removedRun(container, pod.name, run);
+  return { path: `${keptFolderOf(pod.uid)}/${logPathOf(container, run)}`, isLive: () => false };
+}
+
+/** Lets a slow reader continue when the pod is deleted. The folder moves only once, so the old path is tried first. */
+export function followingMove({ files, keptLogs }: NodeScope, { pod, uid }: PodWorker): LogFiles {
+  const moved = (path: string) => keptFolderOf(uid) + path.slice(logFolderOf(pod).length);
+  const read = async <T>(
+    path: string,
+    at: (path: string) => Promise<T>,
+    isMissing: (found: T) => boolean,
+  ) => {
+    const found = await at(path);
+    return isMissing(found) && keptLogs.has(uid) ? at(moved(path)) : found;
+  };
+  const isEmpty = ({ length }: { length: number }) => length === 0;
+  return {
+    list: (path) => read(path, (one) => files.list(one), isEmpty),
+    sizeBytes: (path) =>
+      read(
+        path,
+        (one) => files.sizeBytes(one),
+        (size) => size === undefined,
+      ),
+    readRange: (path, offset, max) => read(path, (one) => files.readRange(one, offset, max), isEmpty),
+    changes: (path, signal) => files.changes(path, signal),
+  };
+}
+
+function selectRun(worker: PodWorker, container: string, { run, previous }: LogsRequest): number {
+  if (run === undefined) return (previous ? previousRun : currentRun)(worker, container).attempt;
+  const { name } = worker.pod.metadata;
+  const { current, last } = worker.unit(container)?.state.context ?? {};
+  const newest = (current?.state === 'created' ? last : (current ?? last))?.attempt ?? -1;
+  if (run > newest) throw unstartedRun(container, name, run);
+  if (run < (last?.attempt ?? newest)) throw removedRun(container, name, run);
+  return run;
+}
+
+function unstartedRun(container: string, pod: string, run: number): TroupeError {
+  return new TroupeError('CONFLICT', `container "${container}" in pod "${pod}" has not started run ${run}`);
+}
+
+function removedRun(container: string, pod: string, run: number): TroupeError {
+  return new TroupeError(
+    'GONE',
+    `the log of run ${run} of container "${container}" in pod "${pod}" was removed`,
+  );
 }
 
 function currentRun(worker: PodWorker, container: string): Observation {

@@ -9,13 +9,20 @@ import type { LogsRequest } from '../../../../schemas/protocols/node.ts';
 import { parseTimestamp } from '../../../../schemas/time.ts';
 import { readLogs } from '../api/events.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
+import type { PodWorker } from '../pod/worker.ts';
 import type { NodeScope } from '../scope.ts';
 import type { StreamAcceptor } from '../streams/acceptor.ts';
 import { findPod } from '../streams/targets.ts';
 import type { LogFormat } from './log-lines.ts';
 import { LogReader } from './log-reader.ts';
 import type { LogRotationState } from './log-rotation.ts';
-import { resolveLogSource } from './log-source.ts';
+import {
+  followingMove,
+  type LogFiles,
+  type LogSource,
+  resolveKeptSource,
+  resolveLogSource,
+} from './log-source.ts';
 
 /** Half of Node.js' threads for file I/O, so that the files of starting pods do not wait behind hundreds of logs. */
 const PARALLEL_READS = 2;
@@ -42,22 +49,48 @@ export class LogStreams {
 
   private async stream(message: Message, stream: ByteStream): Promise<void> {
     const request = readLogs(decode(message.data));
-    const worker = findPod(this.podWorkers, request);
-    const source = resolveLogSource(worker, request);
+    const { worker, source, files } = await this.locate(request);
     const format = parseLogFormat(request, this.node.clock.now());
     const sender = { send: (bytes: Uint8Array) => stream.write('log', bytes) };
-    const { files, limits } = this.node;
+    const { limits, keptLogs } = this.node;
     const { reads, rotation: rotations } = this;
     const reader = new LogReader({ files, reads, limits, rotations, source, format, sender });
     stream.accept();
     await reader.seekTail(request.tailLines);
-    if (request.follow) await reader.follow(worker, stream.signal);
+    if (request.follow && worker) await reader.follow(worker, stream.signal);
     else await reader.read(stream.signal);
+    // A log that was cut short must not look complete.
+    if (!worker && !keptLogs.has(request.kept!.uid)) throw notKept(request.kept!.name);
+    if (request.run !== undefined && worker?.isDetached && !worker.isGone)
+      throw new TroupeError('UNAVAILABLE', `node "${this.node.node}" has stopped following the log`);
+  }
+
+  private async locate(
+    request: LogsRequest,
+  ): Promise<{ worker?: PodWorker; source: LogSource; files: LogFiles }> {
+    const running = (worker: PodWorker) => {
+      return { worker, source: resolveLogSource(worker, request), files: followingMove(this.node, worker) };
+    };
+    if (!request.kept) return running(findPod(this.podWorkers, request));
+    const { namespaceUid, name, uid } = request.kept;
+    const record = await this.node.keptLogs.find(uid);
+    if (record?.namespaceUid === namespaceUid && record.pod.name === name)
+      return { source: resolveKeptSource(record.pod, request), files: this.node.files };
+    // A pod that was deleted by force may still be terminating.
+    const worker = this.podWorkers.worker(uid);
+    const isSame =
+      worker?.checkpoint.origin?.namespaceUid === namespaceUid && worker.pod.metadata.name === name;
+    if (isSame && !worker.isGone) return running(worker);
+    throw notKept(name);
   }
 }
 
+function notKept(pod: string): TroupeError {
+  return new TroupeError('NOT_FOUND', `the log of the deleted pod "${pod}" is not kept`);
+}
+
 /** Minimum values, as in Kubernetes. */
-const MINIMUMS = { tailLines: 0, limitBytes: 1, sinceSeconds: 0 } as const;
+const MINIMUMS = { tailLines: 0, limitBytes: 1, sinceSeconds: 0, run: 0 } as const;
 
 function parseLogFormat(request: LogsRequest, now: number): LogFormat {
   const { timestamps = false, limitBytes, sinceTime, sinceSeconds } = request;

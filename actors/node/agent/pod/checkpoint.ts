@@ -6,6 +6,7 @@ import { serialQueue } from '../../../../messaging/serial-queue.ts';
 import { sameJson } from '../../../../schemas/json.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { PodResources } from '../../../../schemas/pod/resize.ts';
+import type { PodOrigin } from '../../../../schemas/protocols/kept-logs.ts';
 import type { Files } from '../../ports/computer.ts';
 import type { Observation, ProbeResults, StartedRun } from '../container/run.ts';
 import type { PodFailure } from './events.ts';
@@ -29,6 +30,8 @@ export interface PodCheckpoint {
   readonly fence: number;
   /** Set if its namespace had NetworkPolicies: the node needs their rules as of this revision or later. */
   readonly policyRevision?: number;
+  /** Absent if only hosts of 0.11 have sent requests for the pod. Its logs are then not kept. */
+  readonly origin?: PodOrigin;
   /** When the node accepted the pod, in epoch milliseconds. */
   readonly startedAt: number;
   /** Set once a stop is requested. */

@@ -8,6 +8,7 @@ import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { Effect } from '../../../machines/index.ts';
 import type { ActionOf } from '../../../resources/index.ts';
 import { runtimeErrorKind, type SandboxConfig } from '../../ports/runtime.ts';
+import { recordOf } from '../logs/deleted-pod.ts';
 import type { NodeScope } from '../scope.ts';
 import { timeLeftMs } from '../time-left.ts';
 import { podCgroupLimits } from './cgroup-limits.ts';
@@ -175,12 +176,15 @@ async function release(worker: PodScope, sandboxId: string | undefined): Promise
 async function remove(worker: PodScope): Promise<PodEvent> {
   const { node, pod } = worker;
   const uid = pod.metadata.uid!;
+  const record = node.keptLogs.prepare(uid, () => recordOf(worker));
   for (const id of worker.sandboxes) {
     await node.runtime.call((runtime) => runtime.stopPodSandbox(id));
     await node.runtime.call((runtime) => runtime.removePodSandbox(id));
   }
   await node.cgroups.remove(cgroupOf(node, uid));
-  await node.files.remove(logFolderOf(pod));
+  await node.keptLogs.keep(logFolderOf(pod), await record);
+  // Its namespace may have been deleted while the pod was still terminating.
+  if (worker.isUnassigned) void node.keptLogs.checkNamespaces(pod.metadata.namespace);
   await worker.volumes.remove();
   return { type: 'pod.removed' };
 }

@@ -6,7 +6,7 @@ import { hasUnknownEnd } from '../../../../migrations/state-directory/agent-file
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { PodStatus } from '../../../../schemas/pod/pod-status.ts';
-import type { Accepted, Offer, OfferAnswer, Stop } from '../../../../schemas/protocols/node.ts';
+import type { Accepted, Offer, OfferAnswer, Run, Stop } from '../../../../schemas/protocols/node.ts';
 import { podRequestsOf } from '../../../pod/requests.ts';
 import { toColocatedPod } from '../../../pod/scheduling/colocation.ts';
 import type { AgentClient } from '../api/agent-client.ts';
@@ -99,7 +99,7 @@ export class PodWorkers {
       : { granted: true };
   }
 
-  async run(pod: Pod, fence: number, policyRevision?: number): Promise<Accepted> {
+  async run(pod: Pod, fence: number, terms: Pick<Run, 'policyRevision' | 'origin'> = {}): Promise<Accepted> {
     const uid = pod.metadata.uid!;
     const before = this.checkFence(uid, fence);
     const known = this.entries.get(uid);
@@ -108,7 +108,8 @@ export class PodWorkers {
     if (before?.isGone && fence <= before.fence) return { accepted: false, gone: true };
     const reasons = this.reservations.commit(uid, podRequestsOf(pod), toColocatedPod(pod));
     if (reasons.length > 0) throw new TroupeError('REFUSED', reasons.join(', '));
-    const entry = this.add({ pod, fence, policyRevision, startedAt: this.node.clock.now() });
+    this.node.keptLogs.forget(uid);
+    const entry = this.add({ pod, fence, ...terms, startedAt: this.node.clock.now() });
     entry.saved = entry.worker.updateCheckpoint({});
     try {
       await entry.saved;
@@ -120,7 +121,7 @@ export class PodWorkers {
     return { accepted: true, gone: false };
   }
 
-  async stop({ uid, graceSeconds, fence }: Stop): Promise<Accepted> {
+  async stop({ uid, graceSeconds, fence, origin }: Stop): Promise<Accepted> {
     this.checkFence(uid, fence);
     const entry = this.entries.get(uid);
     if (!entry || entry.worker.isGone) {
@@ -135,9 +136,8 @@ export class PodWorkers {
     const stopBy = this.node.clock.now() + graceSeconds * 1_000;
     if (checkpoint.graceSeconds === undefined || stopBy < (checkpoint.stopBy ?? Number.POSITIVE_INFINITY)) {
       // The pod terminates even if the write fails, because deleting pods is how a full disk is freed.
-      await this.save(entry, { graceSeconds, stopBy, fence }).finally(() =>
-        worker.stop(graceSeconds, stopBy),
-      );
+      const change = { graceSeconds, stopBy, fence, origin: checkpoint.origin ?? origin };
+      await this.save(entry, change).finally(() => worker.stop(graceSeconds, stopBy));
     }
     return { accepted: true, gone: worker.isGone };
   }

@@ -21,6 +21,7 @@ export interface PodScope {
   readonly lastKnown: LastKnown;
   readonly signal: AbortSignal;
   readonly isDetached: boolean;
+  readonly isUnassigned: boolean;
   readonly isFinished: boolean;
   hasRemovedContainers: boolean;
   isReleased: boolean;
