@@ -1,14 +1,18 @@
 // Turns the standalone store of the first member into a replicated one, when the second member joins. JetStream cannot
 // convert a store, so each stream of each account is copied from a snapshot, which keeps its revisions and consumers.
-// Both servers listen on temporary ports meanwhile, so that no host sees an incomplete store.
+// Source and target listen on temporary ports, so that no client sees an incomplete store. The server that the clients
+// know keeps JetStream until the target has a leader, and core NATS until the copy is complete.
 
+import { rename } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import type { NatsAdmin } from '../../messaging/nats/admin.ts';
 import { diskSpace } from '../../messaging/nats-server/disk-space.ts';
 import { syncTree } from '../../messaging/nats-server/durable-file.ts';
 import { exponential, retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { serverPaths, startNatsServer } from '../nats-server/index.ts';
+import { closeStore } from '../nats-server/close-store.ts';
+import { type NatsServer, serverPaths, startNatsServer } from '../nats-server/index.ts';
+import { readKeyFiles, saveKeyFiles } from '../nats-server/key-files.ts';
 import { usableCheckpoint } from '../store/checkpoint.ts';
 import { compareReplicas } from '../store/comparison.ts';
 import {
@@ -23,6 +27,7 @@ import { StoreAccounts, type StoredStream } from '../store/inventory.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import { streamName } from '../store/object-stream.ts';
 import { describeDamage } from '../store/replica-damage.ts';
+import { withScratchDirectory } from '../store/scratch-directory.ts';
 import { type ClusterMember, type Membership, ownEntry, replicasFor, writeMembership } from './list.ts';
 import { unlessRefused } from './list-store.ts';
 import { copyTimeMs, raiseReplicas } from './replication.ts';
@@ -33,45 +38,53 @@ const ELECTION_MS = 30_000;
 /** A request that arrives during the election gets no reply, so the first ones are given up early. */
 const electionTimeoutMs = exponential(250, 3_000);
 
-export interface Growth {
-  readonly store: PrivateStore;
-  /** With the joining member in its list. */
-  readonly membership: Membership;
-  /** The streams in memory, which are created again, empty. */
-  readonly memoryStreams: readonly StoredStream[];
-}
-
-/** Call while the server is stopped. After an error, the standalone store is unchanged. */
-export function grow({ store, membership, memoryStreams }: Growth): Promise<void> {
+/**
+ * `membership` has the joining member in its list. After an error, the standalone store is unchanged. In both cases,
+ * the caller then starts the server, which adopts or replaces `running`.
+ */
+export async function grow(store: PrivateStore, membership: Membership, running: NatsServer): Promise<void> {
   const { directory, cluster, clock } = store;
   const grown = { ...membership, replicated: true };
-  return changeStore(store, async (previous) => {
-    await checkRoutePort(ownEntry(membership)!);
-    const standalone = await startPrevious(store);
+  await checkRoutePort(ownEntry(membership)!);
+  await withScratchDirectory(store, async (next) => {
+    await saveKeyFiles(next, readKeyFiles(directory));
     const clustered = await startNatsServer({
       ...memberServerOptions(directory, cluster, grown),
-      directory,
+      directory: next,
       clock,
       port: 'free',
       trust: { cluster, members: [] },
       maintenance: true,
     });
-    {
-      await using source = new StoreAccounts(store, [standalone.url]);
-      await checkIsIntact(store, await source.admin('Cluster'), previous);
-      const streams = await source.inventory(1);
-      checkIsComplete(directory, streamsOnDisk(previous), streams);
-      checkHasRoom(streams, diskSpace(directory).freeBytes);
-      await using target = new StoreAccounts(store, [clustered.url]);
-      await checkIsEmpty(store, target);
-      for (const stream of memoryStreams) await createEmpty(store, target, stream);
-      await copyStreams(streams, source, target);
-      await replicate(store, target, streams, replicasFor(grown.list));
-    }
-    await Promise.all([standalone.stop(), clustered.stop()]);
-    await syncTree(serverPaths(directory).store);
-    await writeMembership(directory, grown);
+    await using target = new StoreAccounts(store, [clustered.url]);
+    await checkIsEmpty(store, target);
+    const memoryStreams = await streamsInMemory(store, running);
+    await closeStore(running, directory, clock);
+    await changeStore(store, async (previous) => {
+      const standalone = await startPrevious(store);
+      {
+        await using source = new StoreAccounts(store, [standalone.url]);
+        await checkIsIntact(store, await source.admin('Cluster'), previous);
+        const streams = await source.inventory(1);
+        checkIsComplete(directory, streamsOnDisk(previous), streams);
+        checkHasRoom(streams, diskSpace(directory).freeBytes);
+        for (const stream of memoryStreams) await createEmpty(store, target, stream);
+        await copyStreams(streams, source, target);
+        await replicate(store, target, streams, replicasFor(grown.list));
+      }
+      await target[Symbol.asyncDispose]();
+      await Promise.all([standalone.stop(), clustered.stop()]);
+      await rename(serverPaths(next).store, serverPaths(directory).store);
+      await syncTree(serverPaths(directory).store);
+      await writeMembership(directory, grown);
+    });
   });
+}
+
+/** They are created again, empty. */
+async function streamsInMemory(store: PrivateStore, { url }: NatsServer): Promise<StoredStream[]> {
+  await using accounts = new StoreAccounts(store, [url]);
+  return (await accounts.inventory(1)).filter(({ config }) => config.storage === 'memory');
 }
 
 /** Waits for a leader. After a crash during a copy, the joining member still has a part of it, and must start anew. */

@@ -7,7 +7,6 @@ import { fetchServerInfo, hostPort, readSeeds } from '../nats-server/index.ts';
 import { compareReplicas } from '../store/comparison.ts';
 import { StoreAccounts, type StoredStream } from '../store/inventory.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
-import type { Growth } from './grow.ts';
 import {
   type ClusterMember,
   JOIN_FAILED,
@@ -64,8 +63,8 @@ export class MemberReconciler implements AsyncDisposable {
     return updated;
   }
 
-  /** Does one round. Resolves to a growth if the standalone store must be replicated now. */
-  async reconcile(membership: Membership): Promise<Growth | undefined> {
+  /** Does one round. Resolves to true if the standalone store must be replicated now. */
+  async reconcile(membership: Membership): Promise<boolean> {
     try {
       return await this.#reconcile(membership);
     } catch (error) {
@@ -88,19 +87,16 @@ export class MemberReconciler implements AsyncDisposable {
     this.#delay = { server, atMs, reported: message };
   }
 
-  async #reconcile(membership: Membership): Promise<Growth | undefined> {
+  async #reconcile(membership: Membership): Promise<boolean> {
     const { list, revision, replicated } = membership;
     // Until the first member has finished growing, the list that a joining member reads may be discarded.
-    if (ownEntry(membership)?.joining) return undefined;
+    if (ownEntry(membership)?.joining) return false;
     if (replicated) await this.#removeStalePeers(membership);
     const joining = list.members.find((member) => member.joining);
-    if (!joining || !(await this.#isReachable(joining, membership))) return undefined;
+    if (!joining || !(await this.#isReachable(joining, membership))) return false;
+    if (!replicated) return true;
     const admin = await this.#connect(membership);
     await using accounts = new StoreAccounts(this.#store, [urlOf(ownEntry(membership)!)]);
-    if (!replicated) {
-      const memoryStreams = (await accounts.inventory(1)).filter(({ config }) => config.storage === 'memory');
-      return { store: this.#store, membership, memoryStreams };
-    }
     // With more members than replicas, the new one receives no stream, and a member that is down must not block it.
     if (list.members.length <= replicasFor(list)) {
       const follows = (stream: StoredStream) => followsCluster(this.#store, accounts, stream);
@@ -109,7 +105,7 @@ export class MemberReconciler implements AsyncDisposable {
       await this.#checkReplicasOf(joining, admin);
     }
     await writeList(admin, this.#store.cluster, { list: withJoinFinished(list), revision });
-    return undefined;
+    return false;
   }
 
   async cancelJoin(membership: Membership, reason: string): Promise<void> {

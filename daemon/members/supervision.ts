@@ -51,8 +51,10 @@ export interface SupervisionOptions {
 /** A restart of the server. */
 interface Restart {
   readonly reason: string;
-  readonly whileStopped?: () => Promise<void>;
-  /** Runs once the server has started again, with the error of `whileStopped`. */
+  /** The server runs until its successor starts. The change of the store has verified the replica. */
+  readonly isGrowth?: true;
+  readonly beforeStart?: () => Promise<void>;
+  /** Runs once the server has started again, with the error of `beforeStart`. */
   readonly afterStart?: (server: NatsServer, error: Error | undefined) => Promise<void>;
 }
 
@@ -86,9 +88,9 @@ export class MemberSupervision {
     const { directory, cluster } = this.#store;
     await this.#reconciler[Symbol.asyncDispose]();
     await recoverStoreChange(this.#store);
-    const change = this.#restart?.whileStopped;
+    const change = this.#restart?.beforeStart;
     if (change) {
-      this.#restart = { ...this.#restart!, whileStopped: undefined };
+      this.#restart = { ...this.#restart!, beforeStart: undefined };
       this.#failure = await change().then(
         () => undefined,
         (error: Error) => error,
@@ -109,7 +111,7 @@ export class MemberSupervision {
   async startChecked(start: () => Promise<NatsServer>): Promise<NatsServer> {
     const { directory, clock } = this.#store;
     const membership = readMembership(directory);
-    if (!membership?.replicated || isServing(directory)) return start();
+    if (!membership?.replicated || isServing(directory) || this.#restart?.isGrowth) return start();
     const mustStart = async () => {
       await learnOfRemoval(this.#store, membership);
       this.#checkIsMember();
@@ -138,7 +140,7 @@ export class MemberSupervision {
     await restart?.afterStart?.(server, failure).catch(({ message }: Error) => this.#options.log(message));
   }
 
-  /** Call often. Resolves to a reason if the server must be restarted. Never throws. */
+  /** Call often. Resolves to a reason if the server must be started again. */
   async poll(server: NatsServer): Promise<string | undefined> {
     const { directory, clock } = this.#store;
     const request = takeRequest(directory, clock.now());
@@ -148,6 +150,7 @@ export class MemberSupervision {
       if (request) finishRequest(directory, error as Error);
       else this.#report(error as Error);
     }
+    if (this.#restart && !this.#restart.isGrowth) await server.stop();
     return this.#restart?.reason;
   }
 
@@ -192,12 +195,13 @@ export class MemberSupervision {
     if (membership.list.restoring && !before.list.restoring)
       this.#options.log('the host and agent are stopped until "troupe restore" has finished');
     if (membership.list.restoring) await this.#terminateRoles();
-    const growth = await this.#reconciler.reconcile(membership);
+    const mustGrow = await this.#reconciler.reconcile(membership);
     this.#problem = undefined;
-    if (!growth) return undefined;
+    if (!mustGrow) return undefined;
     return {
-      reason: 'was stopped to replicate its store',
-      whileStopped: () => checkCanReplicate().then(() => grow(growth)),
+      reason: 'is replicating its store',
+      isGrowth: true,
+      beforeStart: () => checkCanReplicate().then(() => grow(this.#store, membership, server)),
       afterStart: async (_server, error) => {
         if (error)
           await retry(unlessRefused(this.#store.clock, RETRY_MS), undefined, () =>
@@ -240,7 +244,7 @@ export class MemberSupervision {
     const streams = await accounts.inventory(1);
     return {
       reason: 'was stopped to reset the cluster',
-      whileStopped: async () => {
+      beforeStart: async () => {
         await abandonRebuild(this.#store, membership);
         await reset(this.#store, membership, streams);
         await this.#guard.close();

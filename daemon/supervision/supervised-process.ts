@@ -256,7 +256,7 @@ export class SupervisedNatsServer implements SupervisedProcess {
         await this.#server!.renew();
       }
       const restart = signal.aborted ? undefined : await this.#member.poll(this.#server!);
-      if (restart !== undefined) return this.#server!.stop().then(() => restart);
+      if (restart !== undefined) return restart;
       const { url, credentials } = this.#server!;
       const system = { creds: this.#server!.creds('system') };
       if (signal.aborted || !(await store.isDead({ url, credentials, system }, replica))) continue;

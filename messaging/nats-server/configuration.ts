@@ -184,6 +184,12 @@ export function writeConfiguration(paths: ServerPaths, input: ConfigurationInput
     writePrivate(paths.remembered, settings);
 }
 
+/** A server that reloads this configuration closes its store, and keeps its clients. No later start adopts it. */
+export function writeWithoutJetStream({ configuration }: ServerPaths): void {
+  const text = readFileSync(configuration, 'utf8').replace(/^jetstream \{$/m, '$&\n  enabled: false');
+  writePrivate(configuration, MAINTENANCE_MARK + text);
+}
+
 const SYNC_ALWAYS_SETTING = 'sync_interval: always';
 
 /** Whether the last server that was started from this directory syncs each write. Undefined if there was none. */
