@@ -196,7 +196,7 @@ async function checkCanSync({ nats }: StateDirectory): Promise<void> {
 }
 
 /** Resolves to its pid. */
-async function startSupervisor(
+export async function startSupervisor(
   options: UpOptions,
   plan: ClusterPlan,
   standby?: StandbyProcess,
@@ -279,7 +279,7 @@ async function savedServer(paths: StateDirectory): Promise<Context> {
   throw new UsageError(`the cluster in ${paths.directory} uses your own NATS: pass --server`, 'up');
 }
 
-async function waitUntilUp(
+export async function waitUntilUp(
   options: UpOptions,
   plan: ClusterPlan,
   supervisor: number | undefined,

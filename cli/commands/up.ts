@@ -37,7 +37,11 @@ import { storedCluster } from '../../daemon/store/checkpoint.ts';
 import { readRepositoryConfig } from '../../daemon/store/repository/config.ts';
 import type { StoreFlags } from '../../daemon/store-settings.ts';
 import { isAlive, roleProcesses } from '../../daemon/supervision/roles.ts';
-import { checkCanInstallUnit, hasInstalledUnit } from '../../daemon/supervision/systemd-unit.ts';
+import {
+  checkCanInstallUnit,
+  hasInstalledUnit,
+  hasUsersUnit,
+} from '../../daemon/supervision/systemd-unit.ts';
 import { tracingSettings } from '../../daemon/tracing/settings.ts';
 import { inDocker } from '../../drivers/network/in-docker.ts';
 import { parseClusterName } from '../cluster-name.ts';
@@ -141,7 +145,7 @@ function declare(on: Command): void {
     )
     .option(
       '--join',
-      'join a cluster as a member, with the token from "troupe member invite" in TROUPE_TOKEN',
+      'make this machine or node a member, with the token from "troupe member invite" in TROUPE_TOKEN',
     )
     .option('--token-file <path>', 'with --join: file with the token, or - for standard input')
     .option('--nats-keys <path>', 'use the servers and keys from "troupe nats create"')
@@ -170,7 +174,9 @@ export const command: CommandDefinition<UpFlags> = {
       flags.directory ?? defaultStateDirectory(chosen ?? DEFAULT_CLUSTER, session.io.env),
     );
     if (flags.supervise) return supervise(session, directory);
-    if (flags.systemd) checkCanInstallUnit(directory);
+    // The command of an invitation has --systemd, and a node gets its unit from the user.
+    const systemd = flags.systemd && !(token && hasUsersUnit(directory));
+    if (systemd) checkCanInstallUnit(directory);
     const progress = new Progress(session.io.stderr, session.clock);
     const previous = committedPlan(statePaths(directory));
     const cluster = await clusterToStart(session, progress, directory, chosen);
@@ -182,11 +188,9 @@ export const command: CommandDefinition<UpFlags> = {
     if (merged.inherited.length > 0) progress.log(inheritedLine(merged.inherited));
     const oldNats = natsAddress(statePaths(directory));
     const fixed = { directory, cluster, keys, previous, progress };
-    const start = (given: UpFlags) => startFromFlags(session, { ...fixed, ...mergeFlags(given, previous) });
-    const joining = token && { token, directory, flags, progress, start };
-    const up = await (joining
-      ? (await import('../members/join.ts')).joinAndStart(session, joining)
-      : start(current));
+    const up = await (token
+      ? joinFromFlags(session, token, fixed, { ...flags, systemd })
+      : startFromFlags(session, { ...fixed, ...merged }));
     if (current.forget?.includes('tlsSan')) await forgetTlsSans(session, up.paths);
     const locationFlag = directoryFlag(directory, session.io.env);
     const { env } = session.io;
@@ -203,12 +207,12 @@ export const command: CommandDefinition<UpFlags> = {
       logWarnings(progress, [`${found}. To fix: ${cure}`]);
     if (up.wasAlreadyUp) return 0;
     const hints = token
-      ? memberHints(command, locationFlag, hasInstalledUnit(directory))
+      ? memberHints(command, locationFlag, hasInstalledUnit(directory) || hasUsersUnit(directory))
       : up.plan.apiOnly
         ? ['Next:', `  USE_EXISTING_CLUSTER=true KUBECONFIG=${up.paths.kubeconfig} go test ./...`]
         : nextStepHints(command, context, up.paths, locationFlag);
     for (const line of hints) session.print(line);
-    if (flags.detach || flags.systemd) return 0;
+    if (flags.detach || flags.systemd || previous?.joined) return 0;
     session.print(FOREGROUND_HINT);
     const interrupt = guardCleanup(session.io.signal, () => progress.log('still cleaning up'));
     try {
@@ -287,7 +291,6 @@ async function joinToken(
       '--join cannot be combined with --server, --context, --nats-keys or --replicas',
       'up',
     );
-  await checkRuntime(parseSettings(flags, 'up', parseRuntime(flags.runtime), undefined, flags.directory));
   parseLeafnodePort(flags.leafnodePort, {});
   parseWebsocketListen(flags.websocketListen);
   if (!hasJoinToken(flags, io))
@@ -306,6 +309,26 @@ interface StartOptions {
   readonly flags: UpFlags;
   readonly saved: SavedFlags;
   readonly progress: Progress;
+}
+
+async function joinFromFlags(
+  session: Session,
+  token: JoinToken,
+  fixed: Omit<StartOptions, 'flags' | 'saved'>,
+  flags: UpFlags,
+): Promise<StartedCluster> {
+  const { directory, previous, progress } = fixed;
+  const own = mergeFlags(flags, previous).flags;
+  await checkRuntime(parseSettings(own, 'up', parseRuntime(own.runtime), previous, directory));
+  const start = (given: UpFlags, plan: ClusterPlan | undefined) =>
+    startFromFlags(session, { ...fixed, previous: plan, ...mergeFlags(given, plan) });
+  return (await import('../members/join.ts')).joinAndStart(session, {
+    token,
+    directory,
+    flags,
+    progress,
+    start,
+  });
 }
 
 /** Credentials for the NATS system account. They are used to report each server's sync interval. */
@@ -340,7 +363,11 @@ async function startFromFlags(session: Session, given: StartOptions): Promise<St
   const settings = { ...upSettings(flags, given.previous, directory), flags: given.saved };
   await checkRuntime(settings);
   const options = { directory, cluster, node, external, keys, systemd, settings, store: flags };
-  return bringUp({ ...options, basedOn: given.previous, clock, progress, withinMs, signal: io.signal });
+  const start =
+    flags.join && given.previous?.joined
+      ? (await import('../../daemon/members/promotion.ts')).bringUpAsMember
+      : bringUp;
+  return start({ ...options, basedOn: given.previous, clock, progress, withinMs, signal: io.signal });
 }
 
 /** Exported for its spec. Errors: a UsageError. */

@@ -1,6 +1,7 @@
 // `troupe member invite`: prepares the cluster for more members, and prints the command with which they join.
 
 import { existsSync } from 'node:fs';
+import { changeFlags } from '../../daemon/change-flags.ts';
 import { createToken } from '../../daemon/join/tokens.ts';
 import { parseListenFlag } from '../../daemon/listen.ts';
 import { checkQuorum } from '../../daemon/members/health.ts';
@@ -9,13 +10,16 @@ import { ownEntry, readMembership } from '../../daemon/members/list.ts';
 import { unlessRefused } from '../../daemon/members/list-store.ts';
 import { sendRequest } from '../../daemon/members/requests.ts';
 import { CLIENT_PORT, ROUTE_PORT } from '../../daemon/members/server-options.ts';
-import { isLoopback } from '../../daemon/nats-server/index.ts';
+import { hostPort, isLoopback, serverPaths } from '../../daemon/nats-server/index.ts';
 import { directoryFlag } from '../../daemon/printed-command.ts';
 import { supervisorPid } from '../../daemon/start.ts';
+import type { ClusterPlan } from '../../daemon/state/state-directory.ts';
 import { canInstallUnit, UNIT_PATH } from '../../daemon/supervision/systemd-unit.ts';
 import { defaultAddress, ipv4Routes } from '../../drivers/computer/real-computer.ts';
+import { readSavedSettings } from '../../messaging/nats-server/configuration.ts';
 import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { sameJson } from '../../schemas/json.ts';
 import { UsageError } from '../errors.ts';
 import { asAdministrator } from '../join/administrator.ts';
 import { parseDuration } from '../print/time.ts';
@@ -77,7 +81,7 @@ export async function invite(session: Session, local: LocalMember, flags: Invite
   );
 }
 
-/** The supervisor checks nats-server, moves it to an address that other computers reach, and creates the list. */
+/** Creates the member list, and moves nats-server to an address that other computers reach. */
 async function prepare(session: Session, { paths, plan }: LocalMember, flags: InviteFlags): Promise<void> {
   const { clock, io } = session;
   if (plan.replicas !== undefined) {
@@ -89,10 +93,31 @@ async function prepare(session: Session, { paths, plan }: LocalMember, flags: In
   const listen = given ?? { address: defaultAddress(await ipv4Routes()) };
   if (!given && isLoopback(listen.address))
     throw new UsageError('this machine has no address that others can reach: pass --listen', 'member');
-  const step = new Progress(io.stderr, clock).step(`listening on ${listen.address}`);
   const isSupervised = () => supervisorPid(paths.directory) !== undefined;
-  await sendRequest(
-    { nats: paths.nats, clock, signal: io.signal, isSupervised },
-    { action: 'invite', listen },
-  ).finally(() => step.done());
+  const createList = (at: NonNullable<ClusterPlan['listen']>) =>
+    sendRequest(
+      { nats: paths.nats, clock, signal: io.signal, isSupervised },
+      { action: 'invite', listen: at },
+    );
+  const current = {
+    address: '127.0.0.1',
+    ...plan.listen,
+    port: readSavedSettings(serverPaths(paths.nats))!.port,
+  };
+  // The supervisor refuses an old nats-server here, before the move costs the clients a reconnection.
+  await createList(current);
+  const moved = { address: listen.address, port: listen.port ?? current.port };
+  if (sameJson(moved, current)) return;
+  const remembered = { ...plan.flags, listen: hostPort(moved.address, moved.port) };
+  const progress = new Progress(io.stderr, clock);
+  const options = {
+    paths,
+    clock,
+    signal: io.signal,
+    withinMs: HOST_MS,
+    log: (line: string) => progress.log(line),
+  };
+  progress.log(`moving NATS to ${remembered.listen}`);
+  await changeFlags(options, plan, { ...plan, listen: moved, flags: remembered });
+  await createList(moved);
 }

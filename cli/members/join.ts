@@ -1,16 +1,19 @@
-// `troupe up --join`: joins a cluster as a member before the first start.
+// `troupe up --join`: makes a new computer or a node a member.
 
 import type { JoinToken } from '../../daemon/join/token-text.ts';
 import { parseListenFlag } from '../../daemon/listen.ts';
 import { CLUSTER_FLAGS } from '../../daemon/members/invitation.ts';
 import { finishJoin, joinAsMember, type MemberJoinOptions, undoJoin } from '../../daemon/members/join.ts';
 import { type MemberList, ownRemoval, readMembership } from '../../daemon/members/list.ts';
+import { awaitPendingPromotion, checkCanPromote } from '../../daemon/members/promotion.ts';
 import { hostPort } from '../../daemon/nats-server/index.ts';
 import { computerName } from '../../daemon/node/computer-name.ts';
 import { directoryFlag } from '../../daemon/printed-command.ts';
 import { lockDirectory } from '../../daemon/state/directory-lock.ts';
-import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
+import { committedPlan } from '../../daemon/state/plan-trial.ts';
+import { type ClusterPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
 import type { Progress } from '../up/progress.ts';
 import { flagName } from '../up/remembered-flags.ts';
@@ -18,6 +21,8 @@ import { flagName } from '../up/remembered-flags.ts';
 export interface MemberJoinFlags {
   readonly node?: string;
   readonly listen?: string;
+  readonly systemd?: boolean;
+  readonly wait?: string;
   readonly encryptionKeyFile?: string;
   readonly forget?: readonly string[];
 }
@@ -27,8 +32,8 @@ export interface JoinAndStart<Flags, Started> {
   readonly directory: string;
   readonly flags: Flags;
   readonly progress: Progress;
-  /** Starts the computer with its own flags and those of the cluster. */
-  readonly start: (flags: Flags) => Promise<Started>;
+  /** Starts the computer with these flags, and those that the plan remembers. */
+  readonly start: (flags: Flags, plan: ClusterPlan | undefined) => Promise<Started>;
 }
 
 /** A computer that has already joined only starts, so the command can be repeated. */
@@ -36,36 +41,51 @@ export async function joinAndStart<Flags extends MemberJoinFlags, Started>(
   { clock, io }: Session,
   { token, directory, flags, progress, start }: JoinAndStart<Flags, Started>,
 ): Promise<Started> {
-  const options: MemberJoinOptions = {
-    token,
-    directory,
-    name: flags.node ?? computerName(),
-    listen: flags.listen === undefined ? undefined : parseListenFlag(flags.listen),
-    check: (list) => checkFlags(flags, list),
-    clock,
-    progress,
-    signal: io.signal,
-  };
   const paths = statePaths(directory);
+  const ports = { directory, clock, progress, signal: io.signal };
+  const listen = flags.listen === undefined ? undefined : parseListenFlag(flags.listen);
   using _lock = await lockDirectory(directory);
-  if (readMembership(paths.nats)?.replicated && readPlan(paths)?.cluster === token.cluster) {
-    progress.log('this machine is already a member: the token is not used');
-    return start(flags);
+  const before = committedPlan(paths);
+  if (before?.joined?.role === 'node') {
+    checkCanPromote(paths, before, token, flags.node);
+    const withinMs = parseDuration(flags.wait ?? '60s');
+    await awaitPendingPromotion({ ...ports, systemd: flags.systemd, withinMs }, before);
   }
+  const plan = committedPlan(paths);
+  const node = plan?.joined?.role === 'node' ? plan : undefined;
+  const membership = readMembership(paths.nats);
+  if (!node && membership?.replicated && plan?.cluster === token.cluster) {
+    progress.log('this machine is already a member: the token is not used');
+    // The first attempt has chosen the port.
+    const isSame = listen?.address === plan.listen?.address && listen?.port === undefined;
+    return start(isSame ? { ...flags, listen: plan.flags?.listen } : flags, plan);
+  }
+  const options: MemberJoinOptions = {
+    ...ports,
+    token,
+    name: node?.node ?? flags.node ?? computerName(),
+    isNode: node !== undefined,
+    listen,
+    check: (list) => checkFlags(flags, list, node !== undefined),
+  };
   const { self, list } = await joinAsMember(options);
   try {
-    const started = await start({
-      ...list.flags,
-      ...flags,
-      node: self.name,
-      listen: hostPort(self.address, self.port),
-    });
+    const own = { node: self.name, listen: hostPort(self.address, self.port) };
+    const started = await start({ ...list.flags, ...flags, ...own }, plan);
     finishJoin(directory);
     return started;
   } catch (error) {
     const membership = readMembership(paths.nats);
     const reason = membership && ownRemoval(membership)?.reason;
-    if (!(await undoJoin(options)))
+    // After an interruption, the supervisor of a node may be about to begin.
+    const isUndone = !(node && io.signal.aborted) && (await undoJoin(options));
+    if (node && committedPlan(paths)?.joined)
+      progress.log(
+        isUndone
+          ? `"${self.name}" is still a node, and the command can be repeated`
+          : 'the join goes on in the background, and the node keeps running: repeat the command to wait for it',
+      );
+    else if (!isUndone)
       progress.log(
         `this member keeps running, because the others may need it: ` +
           `see "troupe member list${directoryFlag(directory, io.env)}"`,
@@ -74,10 +94,10 @@ export async function joinAndStart<Flags extends MemberJoinFlags, Started>(
   }
 }
 
-function checkFlags(flags: MemberJoinFlags, list: MemberList): void {
+function checkFlags(flags: MemberJoinFlags, list: MemberList, isNode: boolean): void {
   if (list.encrypted && flags.encryptionKeyFile === undefined)
     throw new TroupeError('SETUP', 'the cluster encrypts its store: pass --encryption-key-file');
-  if (flags.forget?.length)
+  if (flags.forget?.length && !isNode)
     throw new TroupeError('SETUP', '--forget does not apply to a machine that has not joined yet');
   const given: Readonly<Record<string, unknown>> = { ...flags };
   for (const name of CLUSTER_FLAGS) {

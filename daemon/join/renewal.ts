@@ -94,6 +94,8 @@ async function renew(creds: string, options: RenewalOptions, timeoutMs: number):
   const { servers = [] } = joined;
   saveIssuedCredentials(creds, joined, readCreds(readFileSync(creds, 'utf8'), creds).seed);
   const saved = (await loadContext(contextFile)) ?? context;
+  // The node is becoming a member, and the file is already the administrator's.
+  if (saved.creds !== creds) return saved.server;
   const server = servers.join(',') || saved.server;
   const ca = saved.ca && (joined.ca ?? saved.ca);
   if (member.role === 'node') saveNodeCa(creds, ca);

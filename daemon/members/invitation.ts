@@ -1,10 +1,9 @@
 // Prepares a cluster for another member: records the inviting member's flags in the member list. A standalone cluster
-// first records its address, and creates the list.
+// first creates the list.
 
-import { isPortFree } from '../../messaging/nats-server/process.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { storeKey } from '../nats-server/encryption.ts';
-import { hostPort, type NatsServer } from '../nats-server/index.ts';
+import type { NatsServer } from '../nats-server/index.ts';
 import type { ClusterPlan } from '../state/state-directory.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import { type MemberList, type Membership, serverUrls, writeMembership } from './list.ts';
@@ -40,26 +39,6 @@ function inheritedFlags({ flags = {}, backups }: ClusterPlan): MemberList['flags
   const names = [...CLUSTER_FLAGS, ...DEFAULT_FLAGS];
   const inherited = Object.fromEntries(Object.entries(flags).filter(([name]) => names.includes(name)));
   return backups && !backups.streams ? { ...inherited, backupStreams: false } : inherited;
-}
-
-/** The plan with a new address, remembered like `--listen`. Errors: `SETUP` if the server could not listen there. */
-export async function withListen(
-  plan: ClusterPlan,
-  listen: NonNullable<ClusterPlan['listen']>,
-  server: NatsServer,
-): Promise<ClusterPlan | undefined> {
-  const { address, port = server.port } = listen;
-  if (address === (plan.listen?.address ?? '127.0.0.1') && port === server.port) return undefined;
-  if (!(await isPortFree(address, port)))
-    throw new TroupeError(
-      'SETUP',
-      `cannot listen on ${hostPort(address, port)}: it is in use, or not on this machine`,
-    );
-  return {
-    ...plan,
-    listen: { address, port },
-    flags: plan.flags && { ...plan.flags, listen: hostPort(address, port) },
-  };
 }
 
 /** Errors: `CONFLICT` while a member is joining. */

@@ -8,7 +8,7 @@ import { isIP } from 'node:net';
 import { isPortFree } from '../../messaging/nats-server/process.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { retry } from '../../messaging/retry.ts';
-import { TroupeError } from '../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { credsFile, keyFile, requestMemberKeys } from '../join/join.ts';
 import type { JoinToken } from '../join/token-text.ts';
 import {
@@ -22,6 +22,7 @@ import {
 import { directoryFlag } from '../printed-command.ts';
 import type { Progress } from '../reporting.ts';
 import { supervisorPid } from '../start.ts';
+import { committedPlan } from '../state/plan-trial.ts';
 import {
   type ClusterPlan,
   createStateDirectory,
@@ -38,6 +39,7 @@ import {
   describeJoin,
   JOIN_FAILED,
   type MemberList,
+  type Membership,
   ownEntry,
   ownRemoval,
   readMembership,
@@ -46,6 +48,7 @@ import {
   writeMembership,
 } from './list.ts';
 import { connectAdmin, readList, unlessRefused, writeList } from './list-store.ts';
+import { pendingPlan, removeServerFiles } from './promotion-files.ts';
 import { checkCanReplicate, newMember, withUnreservedRoutePort } from './server-options.ts';
 
 /** Long enough for another member's join, which this one waits for. */
@@ -58,6 +61,8 @@ export interface MemberJoinOptions {
   readonly token: JoinToken;
   readonly directory: string;
   readonly name: string;
+  /** True if the directory is that of a node, which keeps running. */
+  readonly isNode: boolean;
   /** Default: the address from which this computer reaches the cluster. */
   readonly listen: ClusterPlan['listen'];
   /** Throws if this computer's flags do not fit the cluster. Nothing has changed in the cluster yet. */
@@ -71,9 +76,12 @@ export interface MemberJoinOptions {
 export async function joinAsMember(
   options: MemberJoinOptions,
 ): Promise<{ self: ClusterMember; list: MemberList }> {
-  const { token, directory, name, clock, progress } = options;
-  await removeInterruptedJoin(statePaths(directory));
-  checkDirectoryIsEmpty(statePaths(directory));
+  const { token, directory, name, isNode, clock, progress } = options;
+  if (!isNode) {
+    await removeInterruptedJoin(statePaths(directory));
+    checkDirectoryIsEmpty(statePaths(directory));
+  } else if (!(await undoJoin(options)))
+    throw new TroupeError('CONFLICT', `another command is making node "${name}" a member`);
   await checkCanReplicate();
   const { address, port } = options.listen ?? { address: await addressTowards(token.servers[0]!) };
   if (port !== undefined && !(await isPortFree(address, port)))
@@ -87,7 +95,8 @@ export async function joinAsMember(
   const step = progress.step('contacting the cluster');
   try {
     const keys = await retry(unlessRefused(options.clock, CONTACT_MS), options.signal, () =>
-      requestMemberKeys({ ...options, role: 'host', paths }).catch((error: Error) => {
+      requestMemberKeys({ ...options, role: isNode ? 'node' : 'host', paths }).catch((error: Error) => {
+        if (isNode && hasCode(error, 'ALREADY_EXISTS')) throw unknownNodeError(error);
         step.update(`contacting the cluster: ${error.message}`);
         throw error;
       }),
@@ -118,37 +127,57 @@ export async function joinAsMember(
     await writeMembership(paths.nats, { self: self.server, replicated: true, list, revision: 0 });
     return { self, list };
   } catch (error) {
-    await removeStateFiles(paths.directory, {}, ['host.nk', 'node/persistent']);
+    if (isNode) await removeServerFiles(paths);
+    else await removeStateFiles(paths.directory, {}, ['host.nk', 'node/persistent']);
     throw error;
   } finally {
     step.done();
   }
 }
 
+function unknownNodeError(cause: Error): TroupeError {
+  const hint = 'If that is this machine, its credential was revoked, or a member runs an earlier release';
+  return new TroupeError('ALREADY_EXISTS', `${cause.message}. ${hint}`, { cause });
+}
+
 /**
  * Call when the first start has failed. Undoes the join unless the server is running: the others may then already
  * need it for their quorum. Resolves to true if it was undone.
  */
-export async function undoJoin({ token, directory, clock, progress }: MemberJoinOptions): Promise<boolean> {
+export async function undoJoin(options: MemberJoinOptions): Promise<boolean> {
+  const { directory, isNode, clock, progress } = options;
   const paths = statePaths(directory);
   const membership = readMembership(paths.nats);
+  if (isNode) {
+    if (!committedPlan(paths)?.joined || pendingPlan(paths)) return false;
+    if (membership && !ownRemoval(membership)) await cancelOwnJoin(options, membership);
+    await removeServerFiles(paths);
+    return true;
+  }
   if (!membership) return true;
   if (!ownRemoval(membership)) {
     if (supervisorPid(paths.directory) !== undefined || serverProcesses(paths.nats).length > 0) return false;
-    const store = { directory: paths.nats, cluster: token.cluster, clock };
-    // If this fails, the other members cancel the join when they cannot reach this one.
-    await retry(unlessRefused(store.clock, CANCEL_MS), undefined, async () => {
-      await using admin = await connectAdmin(store, serverUrls(membership).slice(1));
-      const stored = (await readList(admin, token.cluster))!;
-      const list = withRemoved(stored.list, [membership.self], `${JOIN_FAILED}: it did not start`);
-      await writeList(admin, token.cluster, { ...stored, list });
-    }).catch(() => {});
+    await cancelOwnJoin(options, membership);
   }
   const key = readFileSync(keyFile(paths, 'host'), 'utf8');
   await takeDown({ directory, clock, progress, keepData: false, keepVolumes: true });
   await removeStateFiles(paths.directory, {}, ['node/persistent']);
   writePrivate(keyFile(createStateDirectory(directory), 'host'), key);
   return true;
+}
+
+/** If this fails, the other members cancel the join when they cannot reach this one. */
+async function cancelOwnJoin(
+  { token, directory, clock }: MemberJoinOptions,
+  membership: Membership,
+): Promise<void> {
+  const store = { directory: statePaths(directory).nats, cluster: token.cluster, clock };
+  await retry(unlessRefused(clock, CANCEL_MS), undefined, async () => {
+    await using admin = await connectAdmin(store, serverUrls(membership).slice(1));
+    const stored = (await readList(admin, token.cluster))!;
+    const list = withRemoved(stored.list, [membership.self], `${JOIN_FAILED}: it did not start`);
+    await writeList(admin, token.cluster, { ...stored, list });
+  }).catch(() => {});
 }
 
 /** The key that allows a token to be used again is no longer needed. */

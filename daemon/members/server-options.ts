@@ -29,7 +29,7 @@ export async function checkCanReplicate(): Promise<void> {
   throw new TroupeError(
     'SETUP',
     `${program} is nats-server ${version}, which can lose replicated writes: replicas need 2.11 or later. ` +
-      `To get a newer one, ${INSTALL_ADVICE} and set NATS_SERVER to its path. Then start Troupe again.`,
+      `To get a newer one, ${INSTALL_ADVICE} and set NATS_SERVER to its path before Troupe starts`,
   );
 }
 

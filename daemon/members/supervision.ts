@@ -3,16 +3,17 @@
 
 import type { Clock } from '../../messaging/ports.ts';
 import { retry } from '../../messaging/retry.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import type { NatsServer, NatsServerOptions } from '../nats-server/index.ts';
 import { isServing } from '../nats-server/nats-server.ts';
-import { type ClusterPlan, readPlan, type StateDirectory, writePlan } from '../state/state-directory.ts';
+import { type ClusterPlan, readPlan, type StateDirectory } from '../state/state-directory.ts';
 import { StoreAccounts } from '../store/inventory.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import { roleProcesses, terminateProcesses } from '../supervision/roles.ts';
 import { terminateServers } from '../terminate-servers.ts';
 import { grow } from './grow.ts';
 import { forgetDamage, readHold } from './hold.ts';
-import { createList, withListen } from './invitation.ts';
+import { createList } from './invitation.ts';
 import {
   describeJoin,
   type Membership,
@@ -64,7 +65,6 @@ export class MemberSupervision {
   readonly #reconciler: MemberReconciler;
   readonly #guard: ReplicaGuard;
   readonly #removed = new AbortController();
-  #plan: ClusterPlan;
   #restart: Restart | undefined;
   #failure: Error | undefined;
   #reconcileAtMs = 0;
@@ -72,7 +72,6 @@ export class MemberSupervision {
 
   constructor(options: SupervisionOptions) {
     this.#options = options;
-    this.#plan = options.plan;
     this.#store = { directory: options.paths.nats, cluster: options.plan.cluster, clock: options.clock };
     this.#reconciler = new MemberReconciler(this.#store);
     this.#guard = new ReplicaGuard(this.#store, options.log);
@@ -103,7 +102,7 @@ export class MemberSupervision {
       await learnOfRemoval(this.#store, before);
     }
     this.#checkIsMember();
-    const { address: host, port } = this.#plan.listen ?? {};
+    const { address: host, port } = this.#options.plan.listen ?? {};
     return { host, port, ...memberServerOptions(directory, cluster, readMembership(directory)) };
   }
 
@@ -217,25 +216,14 @@ export class MemberSupervision {
     if (request.action === 'reset') return this.#prepareReset(membership!, server);
     await checkCanReplicate();
     // Flags that do not concern the server may have changed since its start.
-    this.#plan = readPlan(this.#options.paths) ?? this.#plan;
-    const moved = membership?.replicated ? undefined : await withListen(this.#plan, request.listen, server);
-    if (!moved) {
-      if (!membership?.replicated) await createList(this.#store, this.#plan, server);
-      return void finishRequest(directory);
-    }
-    writePlan(this.#options.paths, moved);
-    this.#plan = moved;
-    return {
-      reason: 'was stopped to listen on another address',
-      afterStart: async (restarted) => {
-        await this.#terminateRoles();
-        const error = await createList(this.#store, moved, restarted).then(
-          () => undefined,
-          (cause: Error) => cause,
-        );
-        finishRequest(directory, error);
-      },
-    };
+    const plan = readPlan(this.#options.paths)!;
+    if (request.listen.address !== (plan.listen?.address ?? '127.0.0.1'))
+      throw new TroupeError(
+        'CONFLICT',
+        `the cluster does not listen on ${request.listen.address}: try again`,
+      );
+    if (!membership?.replicated) await createList(this.#store, plan, server);
+    return void finishRequest(directory);
   }
 
   async #prepareReset(membership: Membership, server: NatsServer): Promise<Restart> {
@@ -266,6 +254,8 @@ export class MemberSupervision {
   /** The supervisor starts them again, unless it is exiting. */
   async #terminateRoles(): Promise<void> {
     const { paths } = this.#options;
+    // The agent of a node that is becoming a member does not depend on this server.
+    if (readPlan(paths)?.joined) return;
     const terminate = (wanted: 'host' | 'node') =>
       terminateProcesses(
         roleProcesses(paths.directory).flatMap(({ role, pid }) => (role === wanted ? [pid] : [])),

@@ -22,6 +22,7 @@ import { subjectsOf } from '../../messaging/subjects.ts';
 import { keepAccountsCurrent } from '../../migrations/state-directory/accounts.ts';
 import { sameJson } from '../../schemas/json.ts';
 import type { Context } from '../context.ts';
+import { revokeFormerCredential } from '../members/former-credential.ts';
 import { readMembership, serverUrls } from '../members/list.ts';
 import { keepRemovedRevoked } from '../members/removed-credentials.ts';
 import { ensureSystemCreds, readSeeds, serverPaths } from '../nats-server/index.ts';
@@ -113,6 +114,7 @@ function startWithClusterKeys(options: SigningHandlerOptions, nats: string): { s
   if (hasOwnServer)
     handlers.push(
       publishRestoredRevocations(nats, world, bucket, publish),
+      revokeFormerCredential(statePaths(directory!), { ...world, bucket, publishRevocations }),
       keepRemovedRevoked({ directory: nats, cluster, clock: world.clock }, () => connection().servers, {
         ...world,
         bucket,

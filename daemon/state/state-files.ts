@@ -66,7 +66,7 @@ const STORE = fileNames(
   DEFAULT_BACKUPS_PID,
   inside('nats', `nats-server.conf nats-server.pid nats-server.log.* ${processFiles('nats-server')}`),
   inside('nats', 'access.json trust.json issued.json accounts ca.crt ca.key server.crt server.key'),
-  inside('nats', 'members.json route.key request.json previous discarded'),
+  inside('nats', 'members.json promotion.json route.key request.json previous discarded'),
   inside('nats', 'replica-checkpoint.json raft-groups.json damage.json damage-accepted check-*'),
   inside('nats', 'admin.creds system.creds host-*.creds node-*.creds'),
   inside('nats', 'jetstream checkpoint.json checked encryption.json pending.backup unreadable-*'),

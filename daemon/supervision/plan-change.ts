@@ -34,15 +34,28 @@ interface Pass extends ChangeOptions {
 const isRole = (step: PlanStep): step is PlanStep & { part: 'host' | 'node' } =>
   step.part === 'host' || step.part === 'node';
 
-/** Errors: `CONFLICT` if the plan is not `before`; `SETUP` after going back. */
-export async function changePlan(options: ChangeOptions, request: PlanRequest): Promise<void> {
+/** Errors: `CONFLICT`. */
+export function checkIsCurrent(paths: StateDirectory, plan: ClusterPlan): void {
+  if (!sameJson(readPlan(paths), plan))
+    throw new TroupeError('CONFLICT', 'another command has changed the flags meanwhile: try again');
+}
+
+/**
+ * With `isFinal`, a part that fails is only logged, and its loop keeps trying. Errors: `CONFLICT` if the plan is not
+ * `before`; `SETUP` after going back.
+ */
+export async function changePlan(
+  options: ChangeOptions,
+  request: PlanRequest,
+  { isFinal = false } = {},
+): Promise<void> {
   const { paths, signal, log } = options;
   const { before, after, withinMs } = request;
-  if (!sameJson(readPlan(paths), before))
-    throw new TroupeError('CONFLICT', 'another command has changed the flags meanwhile: try again');
+  checkIsCurrent(paths, before);
   const touched = new Set<Part>();
   const fail = (error: Error) => {
-    throw error;
+    if (!isFinal) throw error;
+    log(error.message);
   };
   try {
     beginTrial(paths, after);

@@ -25,6 +25,8 @@ export interface PlanRequestOptions {
   /** Receives a line for each step. */
   readonly log: (line: string) => void;
   readonly withinMs: number;
+  /** How long the supervisor may take to open its socket. */
+  readonly listensWithinMs?: number;
 }
 
 /**
@@ -32,12 +34,12 @@ export interface PlanRequestOptions {
  * after another change; `TIMEOUT` if `signal` is aborted.
  */
 export async function requestPlan(
-  { paths, clock, signal, log, withinMs }: PlanRequestOptions,
+  { paths, clock, signal, log, withinMs, listensWithinMs = LISTENS_WITHIN_MS }: PlanRequestOptions,
   before: ClusterPlan,
   after: ClusterPlan,
 ): Promise<void> {
   const request: PlanRequest = { before, after, withinMs };
-  const isDone = await poll({ clock, delayMs: POLL_MS, withinMs: LISTENS_WITHIN_MS }, signal, () =>
+  const isDone = await poll({ clock, delayMs: POLL_MS, withinMs: listensWithinMs }, signal, () =>
     askControl(paths.control('up'), request, signal, log),
   ).catch((cause: unknown) => {
     if (!hasCode(cause, 'UNAVAILABLE')) throw cause;

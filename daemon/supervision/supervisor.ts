@@ -8,6 +8,7 @@ import type { Clock } from '../../messaging/ports.ts';
 import { migrateStateDirectory } from '../../migrations/state-directory/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { readMembership } from '../members/list.ts';
+import { pendingPlan } from '../members/promotion-files.ts';
 import { serverPaths } from '../nats-server/index.ts';
 import type { Output } from '../reporting.ts';
 import { serveControl } from '../state/control-socket.ts';
@@ -19,9 +20,13 @@ import { keepLogsBounded } from './log-rotation.ts';
 import { changePlan } from './plan-change.ts';
 import type { PlanRequest } from './plan-request.ts';
 import { undoUnfinishedTrial } from './plan-trial-recovery.ts';
+import { isPromotion, promote } from './promotion.ts';
 import type { RestartOptions } from './restart-loop.ts';
 import { roleProcesses } from './roles.ts';
 import { RunningParts } from './running-parts.ts';
+
+/** For each process of a promotion that no command waits for. */
+const RESUMED_WITHIN_MS = 60_000;
 
 export interface SupervisorOptions extends RestartOptions {
   readonly paths: StateDirectory;
@@ -57,6 +62,14 @@ export async function supervise(given: SupervisorOptions): Promise<void> {
   };
   const started = start().catch(end);
   let change: Promise<void> | undefined;
+  const pending = plan.joined && pendingPlan(paths);
+  if (pending) {
+    const request = { before: plan, after: pending, withinMs: RESUMED_WITHIN_MS };
+    change = started
+      .then(() => promote({ ...options, parts }, request, true))
+      .catch(({ message }: Error) => given.log(`this node has not become a member: ${message}`))
+      .finally(() => (change = undefined));
+  }
   const accept = async (request: PlanRequest, progress: (line: string) => void) => {
     await waitAtMost(clock, request.withinMs, started);
     if (!isStarted)
@@ -67,7 +80,8 @@ export async function supervise(given: SupervisorOptions): Promise<void> {
       given.log(line);
       progress(line);
     };
-    change = changePlan({ ...options, parts, log }, request).finally(() => (change = undefined));
+    const apply = isPromotion(request) ? promote : changePlan;
+    change = apply({ ...options, parts, log }, request).finally(() => (change = undefined));
     return change;
   };
   await using _control = await serveControl(paths.control('up'), accept).catch(

@@ -6,7 +6,7 @@ import { dirname } from 'node:path';
 import { syncPath, writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import { systemPath } from '../../messaging/system/processes.ts';
 import { runProgram } from '../../messaging/system/programs.ts';
-import { TroupeError } from '../../schemas/errors.ts';
+import { orElse, TroupeError } from '../../schemas/errors.ts';
 import type { ClusterPlan, StateDirectory } from '../state/state-directory.ts';
 import { programPath, roleArguments, SUPERVISE } from './roles.ts';
 
@@ -33,6 +33,17 @@ export function hasInstalledUnit(directory: string): boolean {
   } catch {
     return false;
   }
+}
+
+/** True if the user has installed the unit that `troupe systemd-unit` prints for this directory. */
+export function hasUsersUnit(directory: string): boolean {
+  const start = commandLine(['--directory', directory, SUPERVISE]).slice(quoted(process.execPath).length);
+  return !hasInstalledUnit(directory) && orElse('', () => readFileSync(UNIT_PATH, 'utf8')).includes(start);
+}
+
+/** Starts the unit as it is. Errors: `SETUP`. */
+export async function startUsersUnit(): Promise<void> {
+  await systemctl('start', UNIT);
 }
 
 /** Errors: `SETUP`. */

@@ -153,7 +153,7 @@ export class JoinHandler {
     return signs ? { ...joined, keys: encryptKeysFor(sealTo!) } : joined;
   }
 
-  /** A member adds itself to the member list once it has the keys. */
+  /** A member adds itself to the member list once it has the keys. A node asks with its own key, and keeps its name. */
   private async admitMember(id: string, { name, publicKey, sealTo }: JoinRequest): Promise<Sealed> {
     const { bucket, clock, encryptKeyFilesFor, trace } = this.options;
     const use = (record?: RecordOf<'tokens'>) => withMemberUse(record, publicKey, clock.now());
@@ -163,7 +163,9 @@ export class JoinHandler {
     if (!encryptKeyFilesFor)
       throw new TroupeError('UNAVAILABLE', `host "${this.options.host}" is not on a member`);
     const node = await readPlainRecord(bucket, { plural: 'nodes', namespace: '', name });
-    checkMemberNameFree({ role: 'node', name, publicKey }, undefined, node?.record.object, clock.now());
+    const joined = await readPlainRecord(bucket, memberKey('node', name));
+    if (!joined || memberOf(joined.record).publicKey !== publicKey)
+      checkMemberNameFree({ role: 'node', name, publicKey }, undefined, node?.record.object, clock.now());
     await this.checkHostNameFree(`${name}-host`);
     await updatePlainRecord(bucket, tokenKey(id), use);
     trace.log('info', `member "${name}" joins`, { token: id });

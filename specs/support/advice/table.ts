@@ -157,6 +157,7 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
   ],
   'It needs an exporter of traces.': ['cli/commands/up.ts: stop'],
   '`specs/system/up-flags.spec.ts` runs it.': ['daemon/supervision/plan-request.ts'],
+  'It needs a node that reaches the cluster through a leaf node.': ['daemon/members/promotion.ts'],
   'It needs data of another release.': [
     'actors/machines/decisions/decide-repair.ts: actor edit --state',
     'actors/resources/kinds/check-release.ts: actor rollback ‹name› --record-version ‹version›',

@@ -42,6 +42,7 @@ async function setup(spec: Partial<TokenSpec> = {}) {
     signSystem: async ({ name }, publicKey, expiresAt) =>
       `system jwt of ${name}, ${publicKey} until ${expiresAt}`,
     encryptKeysFor: (sealTo) => ({ text: `keys for ${sealTo}`, by: 'desk' }),
+    encryptKeyFilesFor: (sealTo) => ({ text: `key files for ${sealTo}`, by: 'desk' }),
     servers: ['tls://a:1', 'tls://b:1'],
   });
   const token = {
@@ -205,6 +206,21 @@ test('renews only for the key that joined, and refuses unknown or deleted member
   const entry = (await clock.until(bucket.get(keyOf(memberKey('node', 'n1')))))!;
   await clock.until(bucket.delete(entry.key, entry.revision));
   expect((await send(subjects.renewal('node', 'n1'))).message).toBe('no node "n1" has joined');
+});
+
+test("gives a Ready node's name only to the member with that node's key", async () => {
+  const { bucket, clock, join, putNode } = await setup();
+  const spec = { role: 'member', expiresAt: clock.now() + HOUR_MS, uses: 1, credentialMs: HOUR_MS } as const;
+  await clock.until(
+    bucket.update(keyOf(tokenKey('t2')), encodeRecord(tokenRecord('t2', spec, clock.now())), 0),
+  );
+  const [key, sealTo] = [newKey(), createCurve().getPublicKey()];
+  await join('n2', key);
+  await putNode('n2', 'True');
+  const asMember = (publicKey: string) => join('n2', publicKey, 'node', 't2', { member: true, sealTo });
+  expect(await asMember(newKey())).toMatchObject({ message: 'node "n2" already exists' });
+  expect(await asMember(key)).toMatchObject({ text: `key files for ${sealTo}` });
+  expect(await asMember(key)).toMatchObject({ text: `key files for ${sealTo}` });
 });
 
 test('frees the name of a node whose credential was revoked, even if the node is still Ready', async () => {

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, wri
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { JoinReply } from '../../../../actors/cluster/joining/join-handler.ts';
-import { loadContext } from '../../../../daemon/context.ts';
+import { loadContext, saveContext } from '../../../../daemon/context.ts';
 import { keepCredentialRenewed } from '../../../../daemon/join/renewal.ts';
 import { encodeJoinToken, parseJoinToken } from '../../../../daemon/join/token-text.ts';
 import { encode, respondError } from '../../../../messaging/envelope.ts';
@@ -106,6 +106,20 @@ test('renews at half of the lifetime with the same key, into a private file', as
   await renewing;
   // The renewal also updates the server list in the context file.
   expect((await loadContext(`${creds}.json`))!.server).toBe('tls://a:1,tls://b:1');
+});
+
+test("leaves a context file that has become the administrator's", async () => {
+  const { replies, clock, creds, controller, first, jwtFor, renewing, now, publicKey, settle } =
+    await setup('promoted.creds');
+  const admin = { cluster: 'dev', server: 'tls://b:1', creds: join(directory, 'admin.creds') };
+  await saveContext(`${creds}.json`, admin);
+  replies.push(await jwtFor(publicKey, first + LIFE_MS));
+  await clock.advance(LIFE_MS / 2 + 10_000);
+  await settle(() => now().expiresAt! > first);
+  controller.abort();
+  await renewing;
+  expect(now().expiresAt).toBeGreaterThan(first);
+  expect(await loadContext(`${creds}.json`)).toMatchObject(admin);
 });
 
 test('renews within a minute of waking from a suspend', async () => {
