@@ -79,5 +79,6 @@ export async function writeArchive(file: string, image: string, tars: readonly B
       { Config: 'config.json', RepoTags: [image], Layers: layers.map(({ name }) => name) },
     ]),
   ];
-  await writeFile(file, await tarOfFiles(files));
+  // Otherwise the sync of a node would write it during the import.
+  await writeFile(file, await tarOfFiles(files), { flush: true });
 }

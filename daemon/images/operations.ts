@@ -1,7 +1,7 @@
 // A host's side of `troupe image import`, `remove` and `list`, for a user whose names have been authorized.
 
 import { waitForCurrentView } from '../../actors/access/authorizer.ts';
-import { hasImageRule, imageNamesOf } from '../../actors/access/image-names.ts';
+import { checkImageNames, hasImageRule, imageNamesOf } from '../../actors/access/image-names.ts';
 import type { Host } from '../../actors/resources/index.ts';
 import { onEachNode, removeFromNode, sendImages } from '../../client/images/nodes.ts';
 import { noNodes } from '../../client/images/requests.ts';
@@ -44,6 +44,15 @@ export interface ImageRequest {
 const report = ({ stream }: ImageRequest, line: ImagesReport): Promise<void> =>
   stream.write('reports', Buffer.from(`${JSON.stringify(line)}\n`));
 
+/** Errors: `FORBIDDEN`. */
+export async function authorizeNames(
+  { host, user }: Pick<ImageRequest, 'host' | 'user'>,
+  names: readonly string[],
+): Promise<void> {
+  await waitForCurrentView(host);
+  checkImageNames(host.view, user, names, (name) => namespacesNaming(host.view, name));
+}
+
 /** Only a node knows the name of its pause image. */
 const openerFor = ({ host, user, stream }: ImageRequest) =>
   nodeOpener(host, stream.signal, isAdministrator(user) ? {} : { sparesPauseImage: true });
@@ -62,6 +71,8 @@ export async function importImages(request: ImageRequest, { images, selector }: 
     if (gone.length > 0) await report(request, { dropped: gone });
     await receiveBlobs(request, blobs, claim, before);
     await checkWhole(store, claim);
+    // The client decides how long that takes.
+    await authorizeNames(request, names);
     const open = openerFor(request);
     const read = store.blobs(claim.copies);
     const { done, failures } = await onNodes(request, nodes, (node) => sendImages(open, node, images, read));

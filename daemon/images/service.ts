@@ -2,32 +2,35 @@
 // to the nodes or to the stream of images, because the host acts on both.
 import * as E from 'fp-ts/lib/Either.js';
 import { auditNatsRequest } from '../../actors/access/audit/nats-api.ts';
-import { waitForCurrentView } from '../../actors/access/authorizer.ts';
-import { checkImageNames } from '../../actors/access/image-names.ts';
 import { FairQueue } from '../../actors/flow-control/fair-queue.ts';
 import { type Host, streamErrorHeaders } from '../../actors/resources/index.ts';
 import { fullImageName } from '../../client/images/names.ts';
+import { untilRevoked } from '../../messaging/access.ts';
 import { asTroupeError, decode } from '../../messaging/envelope.ts';
 import type { Message } from '../../messaging/ports.ts';
 import { SERVICE_GROUP } from '../../messaging/service.ts';
 import { acceptStream, STREAM_CHANNELS } from '../../messaging/stream/index.ts';
 import { parseApi } from '../../messaging/subjects.ts';
 import { userOf } from '../../messaging/user-header.ts';
-import { ADMINISTRATOR, type UserInfo } from '../../schemas/access/user.ts';
+import { ADMINISTRATOR } from '../../schemas/access/user.ts';
 import { hasCode, orElse, TroupeError } from '../../schemas/errors.ts';
 import { decodeOrThrow } from '../../schemas/or-throw.ts';
 import { IMAGES_VERB, ImagesImport, ImagesRemoval } from '../../schemas/protocols/images.ts';
 import { parseSelector } from '../../schemas/selector.ts';
 import { ImageDelivery } from './delivery.ts';
-import { type ImageRequest, importImages, listImages, removeImages } from './operations.ts';
+import { authorizeNames, type ImageRequest, importImages, listImages, removeImages } from './operations.ts';
 import { ImageStore } from './store.ts';
-import { namespacesNaming } from './usage.ts';
 
 /** For each host, shared between the users. */
 const MAX_REQUESTS = 32;
 const MAX_REQUEST_MS = 2 * 3_600_000;
 
-type Work = (request: ImageRequest) => Promise<void>;
+interface Work {
+  /** The images that it changes. */
+  readonly names: readonly string[];
+  readonly selector?: string;
+  run(request: ImageRequest): Promise<void>;
+}
 
 /** Serves the requests, and delivers the kept images to nodes, until the host stops. */
 export function serveImages(host: Host): void {
@@ -46,7 +49,9 @@ export function serveImages(host: Host): void {
     try {
       const user = userOf(message.headers) ?? ADMINISTRATOR;
       release = requests.take(user.username, 1);
-      const work = await authorizedWork(host, store, user, message);
+      const work = workOf(message);
+      await authorizeNames({ host, user }, work.names);
+      if (work.names.length > 0) await store.ensure().catch(refuseWithoutStream);
       observed?.end();
       await runOnStream({ host, store, user }, message, work);
     } catch (error) {
@@ -58,49 +63,38 @@ export function serveImages(host: Host): void {
   };
   const onError = (error: unknown) =>
     world.trace.log('warn', 'failed to send a response', { message: String(error) });
-  const open = world.bus.subscribe(
-    subjects.apiVerb(IMAGES_VERB),
-    (message) => void serve(message).catch(onError),
-    {
-      queue: SERVICE_GROUP,
-    },
-  );
+  const onMessage = (message: Message) => void serve(message).catch(onError);
+  const open = world.bus.subscribe(subjects.apiVerb(IMAGES_VERB), onMessage, { queue: SERVICE_GROUP });
   stopped.addEventListener('abort', () => open.unsubscribe());
   void new ImageDelivery(host, store).run();
 }
 
-/** Errors: `BAD_REQUEST`, `FORBIDDEN`; `UNSUPPORTED` if the hosts cannot have the stream. */
-async function authorizedWork(
-  host: Host,
-  store: ImageStore,
-  user: UserInfo,
-  message: Message,
-): Promise<Work> {
-  const { plural: operation } = parseApi(message.subject);
-  const unsupported = (error: unknown) => {
-    if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
-    throw new TroupeError('UNSUPPORTED', (error as Error).message, { cause: error });
-  };
-  const check = async (names: readonly string[], selector = '') => {
+/** With `UNSUPPORTED`, an administrator's client turns to the nodes itself. */
+function refuseWithoutStream(cause: Error): never {
+  const isPassing = hasCode(cause, 'UNAVAILABLE', 'TIMEOUT');
+  throw new TroupeError(isPassing ? 'UNAVAILABLE' : 'UNSUPPORTED', cause.message, { cause });
+}
+
+/** Errors: `BAD_REQUEST`. */
+function workOf({ subject, data }: Message): Work {
+  const { plural: operation } = parseApi(subject);
+  const checked = (work: Work) => {
+    const { names, selector = '' } = work;
     const problem =
       namesProblem(names) ?? (E.isLeft(parseSelector(selector)) && `invalid selector "${selector}"`);
     if (problem) throw new TroupeError('BAD_REQUEST', problem);
-    checkImageNames(host.view, user, names, (name) => namespacesNaming(host.view, name));
-    await store.ensure().catch(unsupported);
+    return work;
   };
-  await waitForCurrentView(host);
-  if (operation === 'list') return listImages;
+  if (operation === 'list') return { names: [], run: listImages };
   if (operation === 'import') {
-    const body = decodeOrThrow(ImagesImport, decode(message.data), 'a request to import images');
+    const body = decodeOrThrow(ImagesImport, decode(data), 'a request to import images');
     const names = body.images.map(({ name }) => name);
-    await check(names, body.selector);
-    return (request) => importImages(request, body);
+    return checked({ names, selector: body.selector, run: (request) => importImages(request, body) });
   }
   if (operation !== 'remove')
     throw new TroupeError('BAD_REQUEST', `unknown operation "${operation}" for images`);
-  const body = decodeOrThrow(ImagesRemoval, decode(message.data), 'a request to remove images');
-  await check(body.names, body.selector);
-  return (request) => removeImages(request, body);
+  const body = decodeOrThrow(ImagesRemoval, decode(data), 'a request to remove images');
+  return checked({ ...body, run: (request) => removeImages(request, body) });
 }
 
 /** A runtime stores a name as it is given, and finds only a full one. */
@@ -128,9 +122,11 @@ async function runOnStream(
     `the request did not end within ${MAX_REQUEST_MS / 3_600_000} hours`,
   );
   const timer = clock.after(MAX_REQUEST_MS, () => stream.fail(late));
+  const check = () => authorizeNames(request, work.names);
+  void untilRevoked(clock, check, stream.signal).then((error) => error && stream.fail(error));
   try {
     stream.accept();
-    await work({ ...request, stream });
+    await work.run({ ...request, stream });
     await stream.end({});
   } catch (error) {
     stream.fail(error);

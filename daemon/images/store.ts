@@ -24,7 +24,7 @@ import type { AccountInfo, StreamInfo } from '../../messaging/nats/stream-api.ts
 import type { Bus, Clock, Headers, Random, World } from '../../messaging/ports.ts';
 import { onCodes, retry } from '../../messaging/retry.ts';
 import { bucketsOf, imageStreamOf, type Subjects, subjectsOf } from '../../messaging/subjects.ts';
-import { TroupeError } from '../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Node } from '../../schemas/node.ts';
 import {
   type Catalog,
@@ -45,6 +45,7 @@ const HEADROOM_SHARE = 1 / 256;
 const MAX_CHUNK_BYTES = 512 * 1024;
 const REQUEST_MS = 30_000;
 const LOCK_RETRY_MS = 50;
+const ELECTION_RETRIES = { delayMs: 250, withinMs: 15_000, retryIf: onCodes('UNAVAILABLE') };
 /** A whole archive that is incomplete for this long belongs to a command that was killed. */
 const ABANDONED_MS = 3_600_000;
 /** Starts the ID of a blob, and never that of a whole archive. */
@@ -110,9 +111,10 @@ export class ImageStore {
 
   /** The room for all images. */
   async limitBytes(): Promise<number> {
-    const { config = {}, state } = (await this.info()) ?? {};
-    const reserved = Number((config as { max_bytes?: number }).max_bytes);
-    const fitting = async () => (state?.bytes ?? 0) + fittingBytes(config, await this.#account(), sizing());
+    const info = await this.info();
+    const reserved = Number(info?.config.max_bytes);
+    const fitting = async () =>
+      info ? info.state.bytes + fittingBytes(info.config, await this.#account(), sizing()) : Infinity;
     const bytes = reserved > 0 ? reserved : Math.min(IMAGE_STORE_LIMITS.bytes, await fitting());
     return Math.floor(bytes * (1 - HEADROOM_SHARE));
   }
@@ -294,8 +296,20 @@ export class ImageStore {
     return ack.seq;
   }
 
-  /** Undefined if the stream or message does not exist. */
-  async #request<T>(subject: string, data: Uint8Array, headers?: Headers): Promise<T | undefined> {
+  /** Undefined if the stream or message does not exist. Waits for a stream that has no leader. */
+  #request<T>(subject: string, data: Uint8Array, headers?: Headers): Promise<T | undefined> {
+    const policy = { clock: this.#clock, ...ELECTION_RETRIES };
+    return retry(policy, undefined, () => this.#attempt<T>(subject, data, headers)).catch(
+      (cause: unknown) => {
+        // Its details would tell a client that no host has responded.
+        throw hasCode(cause, 'UNAVAILABLE')
+          ? new TroupeError('UNAVAILABLE', cause.message, { cause })
+          : cause;
+      },
+    );
+  }
+
+  async #attempt<T>(subject: string, data: Uint8Array, headers?: Headers): Promise<T | undefined> {
     const reply = await this.#bus.request(subject, data, { timeoutMs: REQUEST_MS, headers });
     const response = decode(reply.data) as (T & { error?: ApiError }) | undefined;
     if (!response?.error) return response;

@@ -18,6 +18,7 @@ import {
 import { digestOf } from '../../lab/registry/image.ts';
 import { filesIn, type LayeredOptions, layeredArchive } from './image-archives.ts';
 import { until } from './real-cluster.ts';
+import { retryUntilClustered } from './steady-writer.ts';
 import { JETSTREAM, userNats } from './user-nats.ts';
 
 const ports = { clock: systemClock(), random: systemRandom(), trace: silentTrace };
@@ -35,7 +36,8 @@ export function archiveOf(names: string[], layers: (Buffer | number)[] = [1_000]
 
 export async function imageCluster(environment = process.env, configuration = JETSTREAM) {
   const nats = await userNats(configuration, {}, environment);
-  const cluster = await startCluster({ nats: { servers: nats.url }, nodes: 0, hosts: 2 });
+  const start = () => startCluster({ nats: { servers: nats.url }, nodes: 0, hosts: 2 });
+  const cluster = await retryUntilClustered(start, ports.clock.monotonic() + 60_000);
   for (const { kernel } of cluster.hosts) serveImages(kernel);
   const connection = await connectNats({ ...ports, servers: nats.url, name: 'nodes' });
   const stops: (() => Promise<unknown>)[] = [];

@@ -30,7 +30,7 @@ async function grant(user: string, namespace: string, resourceNames: string[]) {
 beforeAll(async () => {
   spec = await imageCluster();
   node = await spec.addNode('n1');
-  Object.assign(node.runtime, { sandboxImage: 'localhost/shop/sandbox:1' });
+  Object.assign(node.runtime, { sandboxImage: async () => 'localhost/shop/sandbox:1' });
   await grant('ann', 'shop', ['localhost/shop', 'docker.io/library/redis']);
   await grant('bob', 'bank', ['localhost/bank']);
   await grant('eve', 'all', []);
@@ -96,6 +96,7 @@ interface Claimed {
   readonly unpacked?: Buffer;
   readonly sent?: Buffer;
   readonly config?: object;
+  whileSending?(): Promise<unknown>;
 }
 
 /** Resolves to the digests that the host asks for. */
@@ -105,6 +106,7 @@ async function importAsAnn({
   unpacked = layer,
   sent = layer,
   config,
+  whileSending,
 }: Claimed) {
   const json = Buffer.from(JSON.stringify({ architecture: 'amd64', rootfs: rootfs(unpacked), ...config }));
   const blob = (bytes: Buffer) => ({ digest: digestOf(bytes), size: bytes.length });
@@ -119,6 +121,7 @@ async function importAsAnn({
     () => {},
     async function* (digests) {
       asked.push(...digests);
+      await whileSending?.();
       for (const digest of digests) {
         const bytes = digest === digestOf(json) ? json : sent;
         if (bytes.length > 0) yield { digest, size: bytes.length, content: Readable.from([bytes]) };
@@ -154,6 +157,13 @@ test.each<[string, string, Claimed]>([
   const before = [await spec.kept(), node.received.length];
   await expect(importAsAnn(claimed)).rejects.toThrow(new RegExp(reason));
   expect([await spec.kept(), node.received.length]).toEqual(before);
+});
+
+test('an import is refused if another team starts to use its name while the layers are sent', async () => {
+  const whileSending = () => spec.cluster.apply(deploymentOf('late', 'redis:9', 'bank'));
+  const name = 'docker.io/library/redis:9';
+  await expect(importAsAnn({ name, layer: OWN, whileSending })).rejects.toThrow('"bank" names it');
+  expect(await node.images()).not.toContain(name);
 });
 
 test("a user who has another team's layer sends it once, and it is stored once", async () => {

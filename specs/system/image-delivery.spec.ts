@@ -6,11 +6,12 @@ import { IMAGE_STORE_LIMITS } from '../../daemon/images/catalog.ts';
 import { IMAGE_STORE_TIMES } from '../../daemon/images/store.ts';
 import { digestOf } from '../../lab/registry/image.ts';
 import { encode } from '../../messaging/envelope.ts';
+import { freePort } from '../../messaging/nats-server/process.ts';
 import { layeredArchive } from '../support/image-archives.ts';
 import { archiveOf, deploymentOf, full, holds, imageCluster } from '../support/image-cluster.ts';
 import { injectLimits } from '../support/limits.ts';
 import { newerServer } from '../support/newer-server.ts';
-import { JETSTREAM } from '../support/user-nats.ts';
+import { JETSTREAM, userNats } from '../support/user-nats.ts';
 
 jest.setTimeout(120_000);
 const MB = 1_000_000;
@@ -83,6 +84,25 @@ describe.each([
     await spec.troupe('remove', 'b:v1');
     expect(await spec.storedBytes()).toBe(0);
   });
+});
+
+test('on three servers, the images have three replicas, and outlast the restart of one', async () => {
+  const ports = [await freePort('127.0.0.1'), await freePort('127.0.0.1'), await freePort('127.0.0.1')];
+  const routes = JSON.stringify(ports.map((port) => `nats://127.0.0.1:${port}`));
+  const member = (at: number) =>
+    `${JETSTREAM}\nserver_name: s${at}\ncluster { name: c, listen: "127.0.0.1:${ports[at]}", routes: ${routes} }`;
+  await using _second = await userNats(member(1), {}, newerServer);
+  await using third = await userNats(member(2), {}, newerServer);
+  await using spec = await imageCluster(newerServer, member(0));
+  await spec.addNode('n1');
+  const base = randomBytes(MB);
+  const names = ['a:v1', 'b:v1', 'c:v1'];
+  const results = await Promise.all(names.map((name) => spec.importArchive(archiveOf([name], [base, 100]))));
+  expect(results.map(({ code, err }) => [code, err])).toEqual(names.map(() => [0, '']));
+  const { config, state } = (await spec.store.info())!;
+  expect([config.num_replicas, Math.round(state.bytes / MB)]).toEqual([3, 1]);
+  await third.restart(() => {});
+  await (await spec.addNode('n2')).has(...names);
 });
 
 test('a new release sends and stores only its new layer', async () => {

@@ -29,10 +29,10 @@ const run = (main: string, args: string[], options = {}) =>
   String(execFileSync(process.execPath, [main, ...args], { stdio: 'pipe', ...options }));
 const context = () => ['--context-file', statePaths(cluster.directory).context];
 
-async function joinSecond(main = MAIN) {
+async function joinSecond(main = MAIN, ...more: string[]) {
   const TROUPE_TOKEN = run(MAIN, ['token', 'create', '--directory', cluster.directory]).trim();
   const flags = ['--name', 'n2', '--metrics-port', '0', '--directory', second];
-  run(main, ['node', 'join', ...flags], { env: { ...process.env, TROUPE_TOKEN } });
+  run(main, ['node', 'join', ...flags, ...more], { env: { ...process.env, TROUPE_TOKEN } });
 }
 
 const eraseSecond = () => troupe(['down', '--yes', '--directory', second]);
@@ -65,6 +65,8 @@ async function runs(image: string, nodeName: string) {
   await pods.delete(name);
 }
 
+const bob = (...args: string[]) =>
+  troupe(['--context-file', join(work, 'bob/context.json'), 'image', ...args]);
 const store = () => new ImageStore(cluster.client.raw.requester, 'spec');
 
 beforeAll(async () => {
@@ -142,8 +144,6 @@ test('a developer imports the names of the team, with no right on nodes, and the
     subjects: [{ kind: 'User', name: 'bob' }],
   });
   run(MAIN, ['kubeconfig', 'create', 'bob', '--nats', join(work, 'bob'), '--directory', cluster.directory]);
-  const bob = (...args: string[]) =>
-    troupe(['--context-file', join(work, 'bob/context.json'), 'image', ...args]);
   const own = await releaseOf(['localhost/bank/api:v1'], 'oci');
   expect(await bob('import', own)).toMatchObject({ code: 0, stderr: '' });
   await runs('localhost/bank/api:v1', 'n2');
@@ -167,6 +167,26 @@ test('a developer imports the names of the team, with no right on nodes, and the
     ['/apis/nats.troupe.dev/v1/images?name=localhost/bank/api:v1', 101],
     ['/apis/nats.troupe.dev/v1/images?name=localhost/shop/oci:v2', 403],
   ]);
+});
+
+test('neither the command, the host nor an agent holds a large layer in memory', async () => {
+  const file = join(work, 'large.tar');
+  const layer = await tarOfFiles([{ name: 'large', body: Buffer.alloc(300 * MB, 'large') }]);
+  writeFileSync(file, await layeredArchive({ 'large:v1': [layer] }));
+  const pids = [await cluster.pidOf('host'), await cluster.pidOf('agent')];
+  const peaks = () =>
+    pids.map((pid) => Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))![1]));
+  const onExit = 'process.on("exit",()=>console.log(process.resourceUsage().maxRSS))';
+  const peakOf = (...args: string[]) =>
+    Number(
+      /\d+\n$/.exec(run(`--import=data:text/javascript,${onExit}`, [MAIN, 'image', ...args, ...context()])),
+    );
+  const before = [peakOf('list'), ...peaks()];
+  const after = [peakOf('import', file), ...peaks()];
+  expect(
+    after.map((kilobytes, at) => (kilobytes - before[at]!) / 1_000).filter((megabytes) => !(megabytes < 150)),
+  ).toEqual([]);
+  expect((await cluster.troupe('image', 'remove', 'large:v1')).code).toBe(0);
 });
 
 test('an erased node gets the kept images again, also those that the last release has stored', async () => {
@@ -195,4 +215,13 @@ test('a node of the last release gets a new import, and after it was erased what
     stderr: '',
   });
   await runs(name, 'n2');
+});
+
+test("a developer cannot import the name of a node's own pause image", async () => {
+  const name = 'localhost/bank/pause:1';
+  await eraseSecond();
+  await joinSecond(MAIN, '--pause-image', name);
+  const { code, stderr } = await bob('import', await releaseOf([name]));
+  expect([code, stderr]).toEqual([1, expect.stringContaining('node/n2: only an administrator')]);
+  expect((await bob('list')).stdout).not.toContain(name);
 });

@@ -204,7 +204,7 @@ export interface Runtime {
   /** The digests of the layers and other parts of images that an OCI archive need not bring again. */
   listImageBlobs?(): Promise<string[]>;
   /** The name of the pause image, if it is known. */
-  readonly sandboxImage?: string;
+  sandboxImage?(): Promise<string | undefined>;
   /** Idempotent. */
   removeImage(image: string): Promise<void>;
   imageFsInfo(): Promise<FilesystemUsage[]>;

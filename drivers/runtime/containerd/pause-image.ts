@@ -32,8 +32,8 @@ export async function withPauseImage(
   paths: ContainerdPaths,
   clock: Clock,
 ): Promise<Runtime> {
-  const sandboxImage = await configuredImage(paths);
-  if (sandboxImage !== GENERATED_SANDBOX_IMAGE) return { ...runtime, sandboxImage };
+  const image = await configuredImage(paths);
+  if (image !== GENERATED_SANDBOX_IMAGE) return { ...runtime, sandboxImage: async () => image };
   const isListed = async () => (await runtime.imageStatus(GENERATED_SANDBOX_IMAGE)) !== undefined;
   // A listed image can lack its content, for example after a power cut.
   let isChecked = false;

@@ -57,7 +57,7 @@ export async function importImages(
 }
 
 async function refusePauseImage({ runtime }: NodeScope, names: readonly string[]): Promise<void> {
-  const image = await runtime.call(async ({ sandboxImage }) => sandboxImage);
+  const image = await runtime.call(async (one) => one.sandboxImage?.());
   if (image && names.includes(fullImageName(image)))
     throw new TroupeError(
       'FORBIDDEN',
