@@ -3,6 +3,7 @@
 import type { Client, LogOptions } from '../../client/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { preciseTimestamp } from '../../schemas/time.ts';
 import type { Session } from '../session.ts';
 import { LogCursor, type Piece } from './cursor.ts';
 import type { LogReadOptions } from './options.ts';
@@ -96,12 +97,14 @@ export class ContainerFollower {
     return this.#nextRun();
   }
 
-  /** A tail would start at other lines when the stream is opened again. */
+  /** A tail or an age would start at other lines if the stream is opened again before it has returned one. */
   #opened(): void {
-    const { tailLines, sinceSeconds } = this.#start;
+    const { tailLines, sinceSeconds, sinceTime } = this.#start;
+    const ageSeconds = tailLines === 0 ? 0 : sinceSeconds;
+    const since =
+      ageSeconds === undefined ? undefined : this.#following.session.clock.now() - ageSeconds * 1_000;
     this.#failures = 0;
-    if (tailLines === undefined && sinceSeconds === undefined) return;
-    this.#start = { sinceTime: new Date(this.#following.session.clock.now()).toISOString() };
+    this.#start = { sinceTime: since === undefined ? sinceTime : preciseTimestamp(since) };
   }
 
   #nextRun(): true {

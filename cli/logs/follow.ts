@@ -28,10 +28,27 @@ export function checkConcurrency(streams: number, maxRequests: number): void {
   );
 }
 
-interface Tracked {
+/** A pod that is followed. */
+class Tracked {
+  readonly containers = new Set<string>();
   state: PodState;
-  resolveNext: () => void;
-  readonly containers: Set<string>;
+  #resolveNext = () => {};
+
+  constructor(state: Omit<PodState, 'next'>) {
+    this.state = this.#withNext(state);
+  }
+
+  advance(state: Omit<PodState, 'next'>): void {
+    this.#resolveNext();
+    this.state = this.#withNext(state);
+  }
+
+  #withNext(state: Omit<PodState, 'next'>): PodState {
+    const next = new Promise<void>((resolve) => {
+      this.#resolveNext = resolve;
+    });
+    return { ...state, next };
+  }
 }
 
 export class PodsFollower {
@@ -71,7 +88,7 @@ export class PodsFollower {
           });
     await this.#watch().catch(this.#fail);
     timer?.cancel();
-    for (const tracked of this.#pods.values()) advance(tracked, { ...tracked.state, isFinal: true });
+    for (const tracked of this.#pods.values()) tracked.advance({ ...tracked.state, isFinal: true });
     await Promise.all(this.#followers);
     this.#failed.signal.throwIfAborted();
   }
@@ -124,8 +141,9 @@ export class PodsFollower {
     const { target, flags } = this.#request;
     const uid = pod.metadata.uid!;
     const known = this.#pods.get(uid);
-    const tracked = known ?? ({ containers: new Set(), resolveNext: () => {} } as unknown as Tracked);
-    advance(tracked, { pod, isDeleted, isFinal: isDeleted || isTerminalPhase(pod.status?.phase) });
+    const state = { pod, isDeleted, isFinal: isDeleted || isTerminalPhase(pod.status?.phase) };
+    const tracked = known ?? new Tracked(state);
+    known?.advance(state);
     if (isDeleted) this.#pods.delete(uid);
     else this.#pods.set(uid, tracked);
     if (!known) session.warn(`Following pod/${pod.metadata.name}`);
@@ -161,13 +179,4 @@ export class PodsFollower {
   readonly #fail = (error: unknown): void => {
     if (!this.#following.signal.aborted) this.#failed.abort(error);
   };
-}
-
-function advance(tracked: Tracked, state: Omit<PodState, 'next'>): void {
-  const { resolveNext } = tracked;
-  const next = new Promise<void>((resolve) => {
-    tracked.resolveNext = resolve;
-  });
-  tracked.state = { ...state, next };
-  resolveNext();
 }

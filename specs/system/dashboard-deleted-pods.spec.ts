@@ -25,13 +25,11 @@ test('a failed Job shows its deleted pod beside the map, and a Deployment lets t
   expect(await page.getByLabel('Deleted pod', { exact: true }).textContent()).toMatch(
     /^night-\w+\/main: exit code 3/,
   );
-  if (process.env.SHOT) await page.screenshot({ path: '/tmp/logs-shot1.png' });
 
   await page.goto(url.replace('map?', 'actor?object=deployments.default.web&'));
   await page.getByRole('link', { name: 'Deleted pods' }).click();
   await lines.getByText('v2 started').waitFor();
   await page.getByLabel('Deleted pod', { exact: true }).selectOption({ index: 1 });
   await lines.getByText('v1 started').waitFor();
-  if (process.env.SHOT) await page.screenshot({ path: '/tmp/logs-shot2.png' });
   expect(errors).toEqual([]);
 }, 120_000);

@@ -63,23 +63,31 @@ test('every run of a crashing container is printed once', async () => {
   expect(countOf(out, 'no such table')).toBe(restartCount! + 1);
 });
 
-test('the lines of a pod that is deleted while its stream is cut come from the kept log', async () => {
-  await using cluster = await logCluster();
-  const { printFor, expectAllIn } = printer(cluster);
-  await cluster.apply(workloadOf('Deployment', 'v1'));
-  await cluster.print(() => ['old', 'last']);
-  const following = cluster.spawn('logs -f deployment/web --tail=1');
-  await cluster.clock.advance(100);
-  cluster.faults.dropped = /_INBOX.*cli|\.stream\.|\.node\.n1\.logs/;
-  await printFor(2_000);
-  await cluster.apply(workloadOf('Deployment', 'v1', 0), 5_000);
-  cluster.faults.dropped = undefined;
-  await cluster.clock.advance(120_000);
-  const { out, err } = await following.stop();
-  expectAllIn(out);
-  expect(out).toMatch(/^last\nweb-\S+ line 0\n/);
-  expect(err).toContain('retrying');
-});
+test.each([
+  ['--tail=1', 'last\n'],
+  ['--tail=0', ''],
+  ['--since=2s', 'old\nlast\n'],
+])(
+  'with %s, the lines of a pod that is deleted while its stream is cut come from the kept log',
+  async (flag, first) => {
+    await using cluster = await logCluster();
+    const { printFor, expectAllIn } = printer(cluster);
+    await cluster.apply(workloadOf('Deployment', 'v1'));
+    await cluster.print(() => ['old', 'last']);
+    await cluster.clock.advance(100);
+    const following = cluster.spawn(`logs -f deployment/web ${flag}`);
+    await cluster.clock.advance(100);
+    cluster.faults.dropped = /_INBOX.*cli|\.stream\.|\.node\.n1\.logs/;
+    await printFor(2_000);
+    await cluster.apply(workloadOf('Deployment', 'v1', 0), 5_000);
+    cluster.faults.dropped = undefined;
+    await cluster.clock.advance(120_000);
+    const { out, err } = await following.stop();
+    expectAllIn(out);
+    expect(out.slice(0, out.indexOf('web-'))).toBe(first);
+    expect(err).toContain('retrying');
+  },
+);
 
 test.each([
   ['Never', 2],
