@@ -1,10 +1,12 @@
 // Releases on trial in real containers: three replicas of a service and of a worker, under steady traffic.
+
 import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { connect, credsAuthenticator, type NatsConnection } from '@nats-io/transport-node';
 import { statePaths } from '../../daemon/state/state-directory.ts';
+import type { PodMetrics } from '../../schemas/usage.ts';
 import { condaProgram } from '../support/conda-programs.ts';
 import { natsObject, stateOf } from '../support/jetstream-objects.ts';
 import { kubectlFor } from '../support/kubectl-run.ts';
@@ -84,7 +86,8 @@ async function rollOut(name: keyof typeof WORKLOADS, mood: string, subject: stri
 
 async function workerCounts() {
   const { items } = await cluster.client.usage('pods', { labelSelector: 'app=worker', traffic: true });
-  const sum = (field: 'acks' | 'redeliveries') => items.reduce((total, { nats }) => total + nats![field], 0);
+  const sum = (field: 'acks' | 'redeliveries') =>
+    (items as PodMetrics[]).reduce((total, { nats }) => total + nats![field], 0);
   return { acks: sum('acks'), redeliveries: sum('redeliveries') };
 }
 

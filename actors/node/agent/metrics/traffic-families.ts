@@ -13,7 +13,7 @@ import {
 import type { PodCounters } from '../../../../schemas/usage.ts';
 
 const COUNTERS: Readonly<
-  Record<Exclude<keyof WorkCounts, 'latency'>, readonly [name: string, help: string]>
+  Record<Exclude<keyof WorkCounts, 'latency' | 'callerErrors'>, readonly [name: string, help: string]>
 > = {
   messages: ['messages', 'Messages received, except from JetStream consumers.'],
   requests: ['requests', 'Requests received.'],

@@ -8,7 +8,7 @@
 import type { PodWork } from '../events.ts';
 import { evidenceOf, FAILING_SHARES, type Outcomes, totalEvidence } from './evidence.ts';
 
-/** Levels of evidence: to reject at any reading, to reject at the last one, and to prolong the trial. */
+/** Levels of evidence: to reject at any reading, to reject after the trial's time, and to prolong the trial. */
 const EVIDENCE = { clear: Math.log(5_000), final: Math.log(200), doubt: Math.log(3) };
 /** Work is overdue after this many times what the old pods need, and never sooner than `MIN_PATIENCE_MS`. */
 const PATIENCE_FACTOR = 4;
@@ -19,6 +19,8 @@ const IDLE_WORK = 10;
 const HUNG_WORK = 4;
 /** Fewer successes do not show that a release works. */
 const ENOUGH_WORK = 20;
+/** The old pods' usual rate of failures is that of about this much work, so it soon forgets an outage. */
+const USUAL_WORK = 30;
 /** A reading that is late does not show that the old pods have worked all the time. */
 const MAX_STEP_MS = 2_000;
 
@@ -37,6 +39,10 @@ export interface Comparison {
   readonly period: Sides<Outcomes>;
   /** For each of `FAILING_SHARES`. */
   readonly evidence: readonly number[];
+  /** The last outcomes of the old pods. */
+  readonly usual: Outcomes;
+  /** The new pod's successes since the old pods last failed most of their work, which hides a bad release. */
+  readonly successes: number;
   /** The work that the new pod has open, and by how much that of the old pods has grown. */
   readonly open: Sides<number>;
   /** The time in which the old pods have ended work. */
@@ -52,11 +58,15 @@ export interface Comparison {
   readonly heard: number;
 }
 
+type Tested = Pick<Comparison, 'period' | 'evidence' | 'usual' | 'successes'>;
+
 export const NO_COMPARISON: Comparison = {
   pods: {},
   total: { fresh: NO_OUTCOMES, old: NO_OUTCOMES },
   period: { fresh: NO_OUTCOMES, old: NO_OUTCOMES },
   evidence: FAILING_SHARES.map(() => 0),
+  usual: NO_OUTCOMES,
+  successes: 0,
   open: { fresh: 0, old: 0 },
   busyMs: 0,
   patienceMs: MIN_PATIENCE_MS,
@@ -71,10 +81,23 @@ function plus(left: Outcomes, right: Outcomes): Outcomes {
 
 /** What the pods have done between two readings. */
 function growthOf(pairs: readonly (readonly [now: PodWork, before: PodWork | undefined])[]) {
-  const sum = (field: 'done' | 'failed' | 'open' | 'heard') =>
+  const sum = (field: 'done' | 'failed' | 'first' | 'open' | 'heard') =>
     pairs.reduce((total, [now, before]) => total + now[field] - (before?.[field] ?? 0), 0);
-  const done = sum('done');
-  return { done, failed: Math.min(done, sum('failed')), open: sum('open'), heard: sum('heard') };
+  return {
+    done: sum('done'),
+    failed: sum('failed'),
+    first: sum('first'),
+    open: sum('open'),
+    heard: sum('heard'),
+  };
+}
+
+/** The new pod's work, without the failures that can only be of redeliveries: other pods have failed those too. */
+function ownWork(now: PodWork, before: PodWork | undefined) {
+  const growth = growthOf([[now, before]]);
+  const held = before ? before.open + before.unproven : 0;
+  const inherited = Math.max(0, growth.failed - growth.first - held);
+  return { ...growth, done: growth.done - inherited, failed: growth.failed - inherited, inherited };
 }
 
 /** `pods` has the counts of the new pod, whose UID is `uid`, and of old pods. */
@@ -88,25 +111,25 @@ export function compare(
   const last = (one: string) => (before.pods[one]?.since === pods[one]!.since ? before.pods[one] : undefined);
   const oldUids = Object.keys(pods).filter((one) => one !== uid);
   const known = oldUids.filter(last);
-  const fresh = growthOf([[pods[uid]!, last(uid)]]);
+  const fresh = ownWork(pods[uid]!, last(uid));
   const old = growthOf(known.map((one) => [pods[one]!, last(one)]));
   const total = { fresh: plus(before.total.fresh, fresh), old: plus(before.total.old, old) };
   const open = { fresh: pods[uid]!.open, old: before.open.old + old.open };
   const busyMs = before.busyMs + (old.done > 0 ? Math.min(elapsedMs, MAX_STEP_MS) : 0);
   const patienceMs = Math.max(MIN_PATIENCE_MS, ...oldUids.map((one) => PATIENCE_FACTOR * pods[one]!.takesMs));
   const mark = { busyMs, fresh: total.fresh.done + open.fresh, old: total.old.done + open.old };
-  const isActive = fresh.done > 0 || (fresh.heard > 0 && open.fresh === 0);
+  const isActive = fresh.done + fresh.inherited > 0 || (fresh.heard > 0 && open.fresh === 0);
   // The sides are comparable only if both have served since the last reading.
   const isComparable = last(uid)?.isServing && known.length > 0;
   const waiting = total.fresh.done > 0 ? 0 : open.fresh + pods[uid]!.unproven;
   const silentMs = before.silence ? before.silence.ms + elapsedMs : 0;
+  const { period, evidence, usual, successes } = before;
+  const tested = { period, evidence, usual, successes };
   return {
     pods,
     ...(waiting > 0 && { silence: { work: waiting, ms: silentMs, isUnproven: open.fresh === 0 } }),
     total,
-    ...(isComparable
-      ? withPeriod(before, { fresh, old })
-      : { period: before.period, evidence: before.evidence }),
+    ...(isComparable ? withPeriod(tested, { fresh, old }) : tested),
     open,
     busyMs,
     patienceMs,
@@ -116,14 +139,19 @@ export function compare(
   };
 }
 
-function withPeriod(before: Comparison, added: Sides<Outcomes>): Pick<Comparison, 'period' | 'evidence'> {
+function withPeriod(before: Tested, added: Sides<Outcomes>): Tested {
   const fresh = plus(before.period.fresh, added.fresh);
   const old = plus(before.period.old, added.old);
-  if (fresh.done === 0 || old.done === 0) return { period: { fresh, old }, evidence: before.evidence };
+  if (fresh.done === 0 || old.done === 0) return { ...before, period: { fresh, old } };
   const evidence = FAILING_SHARES.map((share, index) =>
-    Math.max(0, before.evidence[index]! + evidenceOf(fresh, old, before.total.old, share)),
+    Math.max(0, before.evidence[index]! + evidenceOf(fresh, old, before.usual, share)),
   );
-  return { period: NO_COMPARISON.period, evidence };
+  const { done, failed } = plus(before.usual, old);
+  const scale = Math.min(1, USUAL_WORK / done);
+  const usual = { done: done * scale, failed: failed * scale };
+  const isOutage = failed > done / 2;
+  const successes = isOutage ? 0 : before.successes + fresh.done - fresh.failed;
+  return { period: NO_COMPARISON.period, evidence, usual, successes };
 }
 
 /** Keeps about eight marks: the last one that is older than the patience, and those after it. */
@@ -146,9 +174,11 @@ export interface Assessment {
   readonly fault?: { readonly reason: string; readonly message: string };
   /** More time could still show a fault. */
   readonly isInDoubt: boolean;
+  /** The new pod looks worse than the old ones, but that may be chance. */
+  readonly isSuspect: boolean;
 }
 
-/** With `isFinal`, there will be no further reading, so less evidence is enough. */
+/** With `isFinal`, the trial has had its time, so less evidence is enough. */
 export function assess(comparison: Comparison, isFinal: boolean): Assessment {
   const { total, open, missed, patienceMs, busyMs, silence } = comparison;
   // The old pods get half the time, so that they are overdue first when a dependency is slow.
@@ -162,8 +192,12 @@ export function assess(comparison: Comparison, isFinal: boolean): Assessment {
   const level = isFinal ? EVIDENCE.final : EVIDENCE.clear;
   const isAlone = total.old.done === 0 && Object.keys(comparison.pods).length === 1;
   const isHung = total.fresh.done === 0 && overdue.failed > 0 && missed >= HUNG_WORK;
-  const fault = (reason: string, message: string) => ({ fault: { reason, message }, isInDoubt: false });
-  if (failing >= EVIDENCE.clear || (isFinal && overall >= level) || (isAlone && overall >= EVIDENCE.clear))
+  const fault = (reason: string, message: string) => ({
+    fault: { reason, message },
+    isInDoubt: false,
+    isSuspect: false,
+  });
+  if (failing >= level || (isFinal && overall >= level) || (isAlone && overall >= EVIDENCE.clear))
     return fault('WorkFailed', figuresOf(comparison));
   if (isHung || lateness >= level) {
     const own = `left ${overdue.failed} of ${overdue.done} messages without a reply or an ack`;
@@ -176,10 +210,11 @@ export function assess(comparison: Comparison, isFinal: boolean): Assessment {
     return fault('NoWorkDone', `handled no message while each old pod got about ${Math.round(missed)}`);
   const hasWork = total.fresh.done + total.old.done + open.fresh > 0;
   const isShort =
-    total.fresh.done - total.fresh.failed < ENOUGH_WORK || (open.fresh > 0 && busyMs < 2 * patienceMs);
+    (total.old.done > 0 ? comparison.successes : total.fresh.done - total.fresh.failed) < ENOUGH_WORK ||
+    (open.fresh > 0 && busyMs < 2 * patienceMs);
   const isSuspect = Math.max(failing, overall, lateness) >= EVIDENCE.doubt;
   const isQuiet = missed >= HUNG_WORK || (missed > 0 && total.fresh.done + comparison.heard === 0);
-  return { isInDoubt: (hasWork && isShort) || isSuspect || isQuiet || silence !== undefined };
+  return { isInDoubt: (hasWork && isShort) || isQuiet || silence !== undefined, isSuspect };
 }
 
 export function hasTraffic({ total, open, heard, missed }: Comparison): boolean {

@@ -63,7 +63,7 @@ function verdictOf(
   const subject = `pod ${pod?.name}`;
   if (pod?.crash) return rejected('PodCrashed', `${subject} crashed: ${pod.crash}`);
   if (unread && (run.unreadMs ?? 0) >= MAX_UNREAD_MS) return rejected('TrafficUnknown', unread);
-  const { fault, isInDoubt } = assess(comparison, work !== undefined && readyMs >= limitMs);
+  const { fault, isInDoubt, isSuspect } = assess(comparison, work !== undefined && readyMs >= limitMs);
   if (fault && pod) return rejected(fault.reason, `${subject} ${fault.message}`);
   if (!pod?.isReady) {
     if (at - run.startedAt < deadlineMs + (ready ? limitMs : 0)) return undefined;
@@ -74,7 +74,8 @@ function verdictOf(
   if (readyMs < durationMs) return undefined;
   const stayed = `${subject} was ready for ${shortDuration(durationMs)}`;
   if (!judgesWork) return passed('PodStarted', stayed);
-  if (!work || (isInDoubt && readyMs < limitMs)) return undefined;
+  if (!work || (isInDoubt && readyMs < limitMs) || (isSuspect && readyMs < Math.max(limitMs, deadlineMs)))
+    return undefined;
   return hasTraffic(comparison)
     ? passed('WorkCompared', `${subject} ${figuresOf(comparison)}`)
     : passed('NoTraffic', `${stayed}, without NATS traffic to judge it by`);

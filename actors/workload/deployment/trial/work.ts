@@ -62,8 +62,8 @@ export function workOf(all: ReadonlyMap<string, PodTraffic | undefined>): Record
       since,
       isServing: own.length > 0,
       done: replies + acks + naks + terms,
-      // A message that other pods have failed too counts only where it was first delivered.
-      failed: errors - callerErrors + Math.min(naks + terms, deliveries - redeliveries),
+      failed: errors - callerErrors + naks + terms,
+      first: requests + deliveries - redeliveries,
       open: owed.reduce((sum, { received, done }) => sum + Math.max(0, received - done), 0),
       unproven: unproven.reduce((sum, { received }) => sum + received, 0),
       heard: messages - requests,
