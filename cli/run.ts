@@ -116,6 +116,7 @@ async function declareProgram(
     .configureHelp({
       showGlobalOptions: true,
       sortOptions: true,
+      compareOptions: (a, b) => sortKey(a).localeCompare(sortKey(b)),
       helpWidth: 110,
       subcommandTerm: (sub) => sub.name(),
       visibleGlobalOptions: usedGlobalOptions,
@@ -165,6 +166,9 @@ async function declareProgram(
   }
   program.commandsGroup(`${OTHER_GROUP}:`).helpCommand('help [command]', 'Show help for a command');
 }
+
+/** As in commander, a flag's letter comes before its name. A second name does not. */
+const sortKey = (option: Option): string => /^-(\w)$/.exec(option.short ?? '')?.[1] ?? option.name();
 
 /** commander's help, with the lists of options moved behind the lists of commands. */
 function helpWithCommandsFirst(command: Command, helper: Help): string {

@@ -144,7 +144,8 @@ export async function connect(context: Context, options: ConnectOptions, clock: 
     const text = `the NATS server at ${withoutSecrets(server)} does not accept these credentials`;
     const { where, validUntil } = context.kubeconfig ?? {};
     const reason =
-      where && `${where} is revoked, has expired (it lasts until ${validUntil}), or is of another cluster`;
+      where &&
+      `${where} is revoked, has expired (it lasts until ${validUntil}), or was issued with other keys`;
     const cause = reason ?? (error.details.isAnonymous && NO_CREDENTIALS);
     const hint = cause ? `: ${cause}` : '';
     throw new TroupeError('UNAUTHORIZED', text + hint, { cause: error });

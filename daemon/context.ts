@@ -81,6 +81,7 @@ export async function loadContext(path: string, isClient = false): Promise<Conte
       throw new TroupeError('SETUP', `the context file ${path} is a directory: ${remedy}`);
     }
     text = readContextText(path);
+    if (text === '') throw new TroupeError('SETUP', `the context file ${path} is empty`);
     if (isKubeconfig(text)) {
       if (isClient) return await parseKubeconfig(text, path);
       const remedy = "this needs the administrator's context.json, from the cluster's state directory";

@@ -77,6 +77,7 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
     'cli/lab/',
     'lab/machines/',
   ],
+  'It needs an address that other machines can reach.': ['cli/access/loopback.ts'],
   '`specs/system/faults-alerts.spec.ts` runs it.': ['cli/doctor/node-checks.ts'],
   '`specs/system/restore-nodes.spec.ts` runs it.': ['cli/up/lost-nodes.ts'],
   '`specs/system/restore-undo.spec.ts` runs it.': [

@@ -140,6 +140,10 @@ test('a damaged file is an error that has no secret, and no other cluster takes 
   }
 });
 
+test('the empty file of a failed "kubeconfig create" is named as such', async () => {
+  expect(await targetOf(`--kubeconfig ${save('alice.yaml', '')}`)).toContain('alice.yaml is empty');
+});
+
 test('a command for administrators refuses a kubeconfig, and advice for kubectl names it', async () => {
   const path = save('alice.yaml', issued());
   for (const line of ['kubeconfig list', 'nats context', 'token list'])
