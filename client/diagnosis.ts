@@ -63,6 +63,13 @@ export async function diagnoseActor(client: Source, kind: Kind, object: KubeObje
   };
 }
 
+/** The cycle of calls that an actor waits in, if there is one. */
+export async function cycleOf(client: Source, kind: Kind, id: ActorId): Promise<ActorProblem | undefined> {
+  const walk = new Walk(client, keyOf(id));
+  await walk.follow(kind.kind, id, await inspect(client, id), [keyOf(id)]);
+  return walk.cycles[0];
+}
+
 class Walk {
   readonly waits: ActorFinding[] = [];
   readonly cycles: ActorProblem[] = [];

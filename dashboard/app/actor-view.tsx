@@ -6,6 +6,7 @@ import type { FailureCause } from '../../schemas/custom/failures.ts';
 import { readableError } from '../../schemas/custom/work-names.ts';
 import { healthOf } from '../model/actor-health.ts';
 import { isBookkeeping } from '../model/names.ts';
+import type { ActorFailures } from '../model/protocol.ts';
 import { isUnhealthy, stateLabel, timerLabel } from '../model/states.ts';
 import { timeLabel } from '../timeline/axis.ts';
 import { type Actor, POLL_MS, useActor } from './actor.ts';
@@ -20,7 +21,7 @@ import { useQuery } from './query.ts';
 import { RepairBar } from './repairs.tsx';
 
 /** Undefined while they are unknown. */
-type DeadLetters = { readonly cause?: FailureCause } | undefined;
+type DeadLetters = ActorFailures | undefined;
 
 export function ActorView(): VNode {
   const { object } = usePage().route;

@@ -1,9 +1,8 @@
 // Sums up an actor's health: the first cause that `troupe why` names, or else what it waits for.
 import { actorProblems } from '../../client/actor-problems.ts';
 import type { ActorInspection } from '../../messaging/inspection.ts';
-import type { FailureCause } from '../../schemas/custom/failures.ts';
 import { readableError } from '../../schemas/custom/work-names.ts';
-import type { Health } from './protocol.ts';
+import type { ActorFailures, Health } from './protocol.ts';
 
 export interface ActorHealth {
   readonly tone: Health;
@@ -16,6 +15,7 @@ const HEADINGS: Readonly<Record<string, ActorHealth>> = {
   Quarantined: { tone: 'bad', title: 'Quarantined' },
   Stuck: { tone: 'bad', title: 'Stuck' },
   NoHost: { tone: 'bad', title: 'Not served' },
+  Cycle: { tone: 'bad', title: 'Cycle' },
   Cancelled: { tone: 'warn', title: 'Cancelled' },
   Overdue: { tone: 'warn', title: 'Overdue' },
 };
@@ -24,15 +24,15 @@ const FAILED_WORK: ActorHealth = { tone: 'bad', title: 'Failed work' };
 /** `letters` is undefined while the dead letters are unknown, as for a user who may not list them. */
 export function healthOf(
   inspection: ActorInspection,
-  letters: { readonly cause?: FailureCause } | undefined,
+  letters: ActorFailures | undefined,
   nowMs: number,
   kind = 'its kind',
 ): ActorHealth {
   const { actor, owner, waits = [] } = inspection;
   const isPaused = waits.some(({ reason }) => reason === 'Paused');
-  const problems = actorProblems({ kind, inspection, isPaused, letter: letters?.cause }, nowMs).map(
-    ({ reason, message }) => ({ ...(HEADINGS[reason] ?? FAILED_WORK), detail: readableError(message) }),
-  );
+  const problems = actorProblems({ kind, inspection, isPaused, letter: letters?.cause }, nowMs)
+    .concat(letters?.cycle ?? [])
+    .map(({ reason, message }) => ({ ...(HEADINGS[reason] ?? FAILED_WORK), detail: readableError(message) }));
   if (problems[0]) return problems.find(({ tone }) => tone === 'bad') ?? problems[0];
   const warn = (title: string, detail?: string): ActorHealth => ({ tone: 'warn', title, detail });
   if (isPaused) return warn('Paused', 'Its work waits until it is resumed');

@@ -2,6 +2,7 @@
 import { readableError } from '../../schemas/custom/work-names.ts';
 import { type Cause, type ClusterObjects, indexObjects } from '../../schemas/diagnosis/diagnose.ts';
 import { verdictOf } from '../../schemas/diagnosis/verdict.ts';
+import { newestWarning } from '../../schemas/diagnosis/warnings.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Item } from './protocol.ts';
 
@@ -18,7 +19,10 @@ function textOf({ reason, message }: Cause): string {
 export function withDiagnosis(item: Item, object: KubeObject, objects: ClusterObjects): Item {
   const { state, causes } = verdictOf(object, objects);
   const [own, root] = [causes[0], causes.at(-1)];
-  if (!own || !root) return item;
+  if (!own || !root) {
+    const warning = newestWarning(object, objects);
+    return warning ? { ...item, health: 'warn', reason: `${warning.reason}: ${textOf(warning)}` } : item;
+  }
   // The end of the line can be cut, so the cause comes before the name of its object.
   const where = `(${root.kind} ${root.namespace ? `${root.namespace}/` : ''}${root.name})`;
   const reason =

@@ -1,11 +1,13 @@
 // The JSON that the dashboard's server sends to its page. Objects are identified by their keys, such as
 // `pods.default.web`. Times are epoch milliseconds in a cluster, and milliseconds since the start of the faults in a
 // replay.
+import type { ActorProblem } from '../../client/actor-problems.ts';
 import type { BulkProgress } from '../../client/bulk-operations.ts';
 import type { Failure } from '../../client/failures.ts';
 import type { ChangeCause } from '../../messaging/history.ts';
 import type { LoggedMessage } from '../../messaging/inspection.ts';
 import type { CommittedCall, StateChange } from '../../messaging/recorded-call.ts';
+import type { FailureCause } from '../../schemas/custom/failures.ts';
 import type { LaneGroup } from './lanes.ts';
 
 /** The maximum number of actors in one request for messages or history. */
@@ -116,6 +118,13 @@ export interface FailureReport {
   readonly failures: readonly Failure[];
   /** The error for each kind that the user may not list. */
   readonly hidden: readonly string[];
+}
+
+/** What is wrong with an actor that its inspection does not show. */
+export interface ActorFailures {
+  /** That of one of its dead letters. */
+  readonly cause?: FailureCause;
+  readonly cycle?: ActorProblem;
 }
 
 /** A bulk operation that is running, or has just ended. */

@@ -1,6 +1,7 @@
 // Reads a running cluster through the NATS API, with the credentials of the given client. Hosts authorize each request.
 
 import { stripVTControlCharacters } from 'node:util';
+import { cycleOf } from '../../client/diagnosis.ts';
 import { firstDeadLetter } from '../../client/failures.ts';
 import type { Client } from '../../client/index.ts';
 import { collectionOf, DEFAULT_NAMESPACE, kindNamed, qualifiedKindName } from '../../client/target.ts';
@@ -11,7 +12,7 @@ import { type ActorInspection, RECORDING_MS } from '../../messaging/inspection.t
 import type { RecordedCalls } from '../../messaging/recorded-call.ts';
 import { serialQueue } from '../../messaging/serial-queue.ts';
 import { byLastSeen } from '../../schemas/columns/events.ts';
-import { type FailureCause, failureOfDeadLetter } from '../../schemas/custom/failures.ts';
+import { failureOfDeadLetter } from '../../schemas/custom/failures.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { Kind } from '../../schemas/kind.ts';
@@ -26,6 +27,7 @@ import { withDiagnoses } from '../model/diagnosis.ts';
 import { familyOf } from '../model/map.ts';
 import { containerStates } from '../model/pod-history.ts';
 import type {
+  ActorFailures,
   ActorHistory,
   DeletedPods,
   EventList,
@@ -144,9 +146,14 @@ class ClusterSource implements Source {
     return recentOperations(this.#client, namespace);
   }
 
-  async deadLetter(key: string): Promise<{ cause?: FailureCause }> {
-    const letter = await firstDeadLetter(this.#client, (await this.#kindOf(key)).kind, idOfKey(key));
-    return { cause: letter && failureOfDeadLetter(letter) };
+  async deadLetter(key: string): Promise<ActorFailures> {
+    const { kind } = await this.#kindOf(key);
+    const id = idOfKey(key);
+    const [letter, cycle] = await Promise.all([
+      firstDeadLetter(this.#client, kind, id),
+      cycleOf(this.#client, kind, id),
+    ]);
+    return { cause: letter && failureOfDeadLetter(letter), cycle };
   }
 
   async log(key: string, before: number | undefined): Promise<LogRange> {

@@ -2,13 +2,13 @@
 import type { LogRange } from '../../messaging/actor-log.ts';
 import type { ActorInspection } from '../../messaging/inspection.ts';
 import type { RecordedCalls } from '../../messaging/recorded-call.ts';
-import type { FailureCause } from '../../schemas/custom/failures.ts';
 import type { Kind } from '../../schemas/kind.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PlacementReport } from '../../schemas/placement-report.ts';
 import type { PodMetrics } from '../../schemas/usage.ts';
 import type {
+  ActorFailures,
   ActorHistory,
   DeletedPods,
   EventList,
@@ -57,7 +57,7 @@ export interface Source {
   traffic?(key: string): Promise<Pick<PodMetrics, 'nats'>>;
   operations?(namespace: string): Promise<OperationRow[]>;
   /** The cause of a dead letter that is addressed to a user's actor, if there is one. */
-  deadLetter?(key: string): Promise<{ readonly cause?: FailureCause }>;
+  deadLetter?(key: string): Promise<ActorFailures>;
   /** The newest entries of the log of a user's actor, or those before a position. */
   log?(key: string, before: number | undefined): Promise<LogRange>;
   /** Makes the hosts record the calls of handlers for a while. An open page repeats it. */

@@ -9,7 +9,7 @@ import type { KubeObject } from '../object.ts';
 import { RESIZE_IN_PROGRESS, RESIZE_PENDING } from '../pod/resize.ts';
 import { ADDRESS_MOVED } from '../service/address-moves.ts';
 import type { Service } from '../service/kind.ts';
-import { type Cause, conditionOf } from './cause.ts';
+import { type Cause, type ClusterObjects, conditionOf, eventsNear, indexedBy } from './cause.ts';
 
 /** As long as an Event is kept. */
 const CURRENT_MS = 3_600_000;
@@ -69,7 +69,7 @@ const ACTOR_FAILURES = [
   'StepFailed',
 ];
 /** The Normal Events of an agent concern other matters than its Warnings, so they end none. */
-const REPORTED_BY_AGENT = ['Pod', 'Node'];
+export const REPORTED_BY_AGENT = ['Pod', 'Node'];
 
 /** The newest Warning of each reason, newest first. `events` may include those about other objects. */
 export function currentWarnings(object: KubeObject, events: readonly Event[], nowMs: number): Cause[] {
@@ -103,6 +103,14 @@ export function currentWarnings(object: KubeObject, events: readonly Event[], no
     warnings.push({ kind, ...(namespace && { namespace }), name, reason, message: text });
   }
   return warnings.slice(0, MAX_WARNINGS);
+}
+
+const withName = indexedBy<Event>(({ involvedObject: about }) => [`${about?.kind} ${about?.name}`]);
+
+/** The first of {@link currentWarnings}, for one of many objects. */
+export function newestWarning(object: KubeObject, objects: ClusterObjects): Cause | undefined {
+  const events = withName(eventsNear(object, objects), `${object.kind} ${object.metadata.name}`);
+  return events.length > 0 && objects.nowMs ? currentWarnings(object, events, objects.nowMs)[0] : undefined;
 }
 
 function endedBySpec({ spec }: Service): string[] {

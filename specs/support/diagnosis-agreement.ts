@@ -25,7 +25,7 @@ async function disagreementOf(client: any, item: Item, problems: readonly Item[]
   const agrees =
     !root || isPast
       ? ['good', 'idle'].includes(health) && !cause
-      : root.isWaiting
+      : root.isWaiting || /\(last seen \w+ ago\)$/.test(root.message)
         ? health === (causes[0].reason === 'Terminating' ? 'idle' : 'warn') && !cause
         : ['warn', 'bad'].includes(health) && cause === root.reason && isListed(root);
   return agrees ? [] : [`${key}: the map has ${health} ${cause}, and why ${JSON.stringify(root)}`];

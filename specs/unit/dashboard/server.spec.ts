@@ -2,6 +2,9 @@
 import { request } from 'node:http';
 import { connect } from 'node:net';
 import { type Cluster, type Dashboard, startCluster } from 'troupe';
+import { askActor, defer, defineKind } from 'troupe/actors';
+import { createMachine } from 'xstate';
+import { healthOf } from '../../../dashboard/model/actor-health.ts';
 import type { Update } from '../../../dashboard/model/protocol.ts';
 import { EVENT_LIMITS } from '../../../dashboard/server/events.ts';
 import { injectLimits } from '../../support/limits.ts';
@@ -171,4 +174,25 @@ test('options are checked, and closing the cluster closes its dashboards', async
   const error = await new Promise((resolve) => connect(Number(url.port), url.hostname).on('error', resolve));
   expect(error).toMatchObject({ code: 'ECONNREFUSED' });
   await expect(other.dashboard()).rejects.toThrow('the client is closed');
+});
+
+test('an actor that waits in a cycle is not healthy', async () => {
+  const input = ({ self }: any) => ({ id: self.id === 'a' ? 'b' : 'a', event: { type: 'ask' } });
+  const states = {
+    idle: { on: { go: 'asking' } },
+    asking: { invoke: { src: askActor('peers.actors.troupe.dev'), input } },
+  };
+  const machine = createMachine({ initial: 'idle', on: { ask: { actions: defer() } }, states } as any);
+  const Peer: any = defineKind({ kind: 'Peer', machine });
+  await using own = await startCluster({ time: 'virtual', nodes: 0, definitions: [Peer] });
+  for (const id of ['a', 'b']) await own.actor(Peer, id).send({ type: 'go' } as never);
+  await own.advance('10s');
+  const { url } = await own.dashboard();
+  const headers = { authorization: `Bearer ${url.split('token=')[1]}` };
+  const get = async (what: string): Promise<any> =>
+    (await fetch(new URL(`/api/${what}?key=peers_actors_troupe_dev.default.a`, url), { headers })).json();
+  expect(healthOf(await get('actor'), await get('deadletter'), own.clock.now())).toMatchObject({
+    title: 'Cycle',
+    detail: expect.stringContaining('peers "a" -> peers "b" -> peers "a"'),
+  });
 });

@@ -168,6 +168,29 @@ test('a claim that no volume fits is a problem', async () => {
   expect(await app.problemsAfter(5)).toEqual(['PersistentVolumeClaim FailedBinding']);
 });
 
+test('a Warning is amber until its source reports a success', async () => {
+  await using app = await story({}, [workload('Deployment'), service]);
+  await app.problemsAfter(5);
+  const { uid } = (await app.cluster.get('service', 'web')).metadata;
+  const healthAfter = async (type: string, reason: string) => {
+    await app.cluster.advance('5s');
+    const involvedObject = { kind: 'Service', namespace: 'default', name: 'web', uid };
+    const lastTimestamp = new Date(app.cluster.clock.now()).toISOString();
+    const event = { involvedObject, type, reason, lastTimestamp, source: { component: 'dns' } };
+    await app.cluster.create({
+      apiVersion: 'v1',
+      kind: 'Event',
+      metadata: { name: reason.toLowerCase() },
+      ...event,
+    });
+    return (await app.page.agreed()).items.find(({ key }) => key === 'services.default.web')!.health;
+  };
+  expect([await healthAfter('Warning', 'SyncFailed'), await healthAfter('Normal', 'Synced')]).toEqual([
+    'warn',
+    'good',
+  ]);
+});
+
 test('every one of many problems has its cause', async () => {
   const pods = [...Array(210).keys()].map((at) =>
     object('v1', 'Pod', `p${at}`, template({ resources: { requests: { cpu: '100' } } }).spec),
