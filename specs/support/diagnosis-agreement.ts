@@ -50,7 +50,7 @@ export function followMap(client: any, namespace = '') {
     everBad,
     /** Waits until both agree, since the map follows with a delay, and returns the map. */
     async agreed() {
-      const untilMs = Date.now() + waitLimit(10_000);
+      const untilMs = Date.now() + waitLimit(10_000).withinMs;
       for (;;) {
         await sleep(200);
         const map = buildClusterMap(items.values());

@@ -66,7 +66,7 @@ afterAll(async () => {
 
 async function open(width: number): Promise<Page> {
   const { page } = await openPage(browser, dashboard.url, { viewport: { width, height: 800 } });
-  page.setDefaultTimeout(waitLimit(60_000));
+  page.setDefaultTimeout(waitLimit(60_000).withinMs);
   return page;
 }
 
