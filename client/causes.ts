@@ -16,7 +16,7 @@ import type { Pod } from '../schemas/pod/kind.ts';
 import { hasFailed, type KeptPodList } from '../schemas/protocols/kept-logs.ts';
 import { timestamp } from '../schemas/time.ts';
 import type { Client } from './client.ts';
-import { keptPodsBehind, tellingRunOf, unreadText } from './kept-logs.ts';
+import { keptPodOf, keptPodsBehind, tellingRunOf, unreadText } from './kept-logs.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { unlessAborted } from './signals.ts';
 import type { LogOptions } from './types.ts';
@@ -74,9 +74,11 @@ export async function explain(
   const pod = root?.kind === 'Pod' && pods.find(({ metadata }) => metadata.name === root.name);
   const found = pod && exitBehind(root, pod as Pod);
   const past = state === 'past' && { isPast: true as const };
-  if (found) return { causes, exit: await readExit(client, pod, found), ...past };
-  const deleted = keptPodsBehind(client, object, root);
-  return { causes, ...(await readDeletedExit(client, root?.namespace ?? '', deleted, signal)), ...past };
+  const isTerminating = pod && pod.metadata.deletionTimestamp !== undefined;
+  const kept = isTerminating ? keptPodOf(client, pod) : keptPodsBehind(client, object, root);
+  const deleted = await readDeletedExit(client, root?.namespace ?? '', kept, signal);
+  const existing = found && !deleted.exit && { exit: await readExit(client, pod, found) };
+  return { causes, ...deleted, ...existing, ...past };
 }
 
 /** Looks in these namespaces. Errors: `FORBIDDEN` for a user who may not read their pods and metrics. */
@@ -158,7 +160,7 @@ export async function readDeletedExit(
 async function readLastLines(
   client: CauseSource,
   pod: string,
-  run: Pick<LogOptions, 'container' | 'previous' | 'kept'>,
+  run: Pick<LogOptions, 'container' | 'previous' | 'run' | 'kept'>,
 ): Promise<string[]> {
   const { explainMs, logLinesShown, logBytesShown } = CLIENT_LIMITS;
   const deadline = new AbortController();

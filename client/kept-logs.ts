@@ -49,7 +49,7 @@ export function mainContainerOf({ containers, defaultContainer }: KeptPod): stri
 
 export interface TellingRun {
   readonly container: string;
-  readonly previous: boolean;
+  readonly run: number;
   readonly exitCode?: number;
 }
 
@@ -60,11 +60,11 @@ export function tellingRunOf(pod: KeptPod): TellingRun {
   for (const previous of [false, true]) {
     // The earlier failure of another container may be that of an init container that succeeded later.
     for (const { name, runs } of previous ? mainFirst.slice(0, 1) : mainFirst) {
-      const exitCode = runs.at(previous ? -2 : -1)?.failedWith;
-      if (exitCode !== undefined) return { container: name, previous, exitCode };
+      const found = runs.at(previous ? -2 : -1);
+      if (found?.failedWith) return { container: name, run: found.run, exitCode: found.failedWith };
     }
   }
-  return { container: main, previous: false };
+  return { container: main, run: mainFirst[0]!.runs.at(-1)?.run ?? 0 };
 }
 
 /**
@@ -82,6 +82,12 @@ export async function keptPodsBehind(
   if (kind === 'Job') return listKeptPods(client, namespace, { owner: { kind, name, uid } });
   const owner = kind === 'Deployment' ? await replicaSetAtZero(client, namespace, name) : undefined;
   return owner && listKeptPods(client, namespace, { owner });
+}
+
+/** A pod that is terminating, if its node has begun to remove it. */
+export async function keptPodOf(client: Pick<Client, 'raw'>, { metadata }: KubeObject): Promise<KeptPodList> {
+  const { pods } = await listKeptPods(client, metadata.namespace ?? '', { name: metadata.name });
+  return { pods: pods.filter(({ uid }) => uid === metadata.uid), omitted: 0, unread: [] };
 }
 
 /** The newest ReplicaSet of a Deployment, if it is scaled to zero. */

@@ -25,8 +25,8 @@ export async function deletedPodsOf(
     return { name: one.name, uid: one.uid, deletedAtMs: one.deletedAt, container, exitCode };
   });
   if (!pod) return { pods, unread: unreadText(list) };
-  const { container, previous } = tellingRunOf(pod);
-  const options = { ...LIMITS, container, previous, kept: { node: pod.node, uid: pod.uid } };
+  const { container, run } = tellingRunOf(pod);
+  const options = { ...LIMITS, container, run, kept: { node: pod.node, uid: pod.uid } };
   const text = (await buffer(client.logs(`${namespace}/${pod.name}`, options))).toString();
   return { pods, shown: { uid: pod.uid, text }, unread: unreadText(list) };
 }

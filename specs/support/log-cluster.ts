@@ -5,7 +5,11 @@ import type { Io } from '../../cli/io.ts';
 import { run } from '../../cli/run.ts';
 import { clientOf } from '../../client/index.ts';
 import type { SimulatedImage } from '../../drivers/simulated/runtime-images.ts';
-import { createSimulatedComputer, simulatedDrivers } from '../../library/simulated-node.ts';
+import {
+  createSimulatedComputer,
+  type SimulatedNodeOptions,
+  simulatedDrivers,
+} from '../../library/simulated-node.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../messaging/memory/index.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { preciseTimestamp } from '../../schemas/time.ts';
@@ -53,10 +57,16 @@ export const cronJobOf = (name: string, image: string, spec: object = {}) => ({
 export interface LogClusterOptions {
   readonly nodes?: number;
   readonly images?: Record<string, SimulatedImage>;
+  readonly latencyMs?: SimulatedNodeOptions['latencyMs'];
   readonly agent?: Partial<AgentOptions>;
 }
 
-export async function logCluster({ nodes = 1, images, agent: agentOptions }: LogClusterOptions = {}) {
+export async function logCluster({
+  nodes = 1,
+  images,
+  latencyMs,
+  agent: agentOptions,
+}: LogClusterOptions = {}) {
   const clock = new ManualClock();
   const random = seededRandom('logs');
   const faults = { dropped: undefined as RegExp | undefined, subjects: [] as string[] };
@@ -87,7 +97,7 @@ export async function logCluster({ nodes = 1, images, agent: agentOptions }: Log
   const computers = new Map(
     names.map((node) => [
       node,
-      createSimulatedComputer({ world: world(node), node, images: { ...IMAGES, ...images } }),
+      createSimulatedComputer({ world: world(node), node, latencyMs, images: { ...IMAGES, ...images } }),
     ]),
   );
   const agents = new Map<string, Agent>();

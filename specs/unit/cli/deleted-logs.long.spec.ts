@@ -69,6 +69,17 @@ test('a Job that has deleted its failing pod shows the error in logs, why and a 
   expect((await troupe(advice!)).out).toBe('no such table\n');
 });
 
+test.each([0, 50, 500, 2_000])(
+  'a failed wait has the error while its pod is removed, which takes %d ms',
+  async (ms) => {
+    await using cluster = await logCluster({ latencyMs: { removePodSandbox: ms } });
+    await cluster.apply(jobOf('night', 'failing'), 0);
+    await expect(
+      cluster.clock.until(cluster.client.resource('jobs').ref('night').untilComplete()),
+    ).rejects.toThrow(/exited with code 3. Its last lines:\n {2}\| no such table$/);
+  },
+);
+
 test('the log of an init container that failed is the default, and -p reads the run before', async () => {
   await using cluster = await logCluster();
   const initContainers = [{ name: 'migrate', image: 'failing' }];

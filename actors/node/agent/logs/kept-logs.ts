@@ -33,6 +33,8 @@ interface Entry {
   /** 0 until it is measured. */
   bytes: number;
   isTrimmed?: boolean;
+  /** Settles when the folder has been moved. */
+  readonly moved?: Promise<void>;
 }
 
 export interface KeptLogsOptions {
@@ -50,6 +52,8 @@ export class KeptLogs {
   private readonly options: KeptLogsOptions;
   /** By pod UID. */
   private readonly entries = new Map<string, Entry>();
+  /** The records of the pods that are being removed, by UID. Their logs are still in the pod's own folder. */
+  private readonly pending = new Map<string, Promise<KeptRecord | undefined>>();
   private readonly serialize = serialQueue();
   private loaded: Promise<void> = Promise.resolve();
 
@@ -68,11 +72,12 @@ export class KeptLogs {
     }
   }
 
-  /** The first half of {@link keep}, which can run while the pod's sandbox is removed. Never rejects. */
-  async prepare(
-    uid: string,
-    describe: () => Promise<KeptRecord | undefined>,
-  ): Promise<KeptRecord | undefined> {
+  /** The first half of {@link keep}, which can run while the pod's sandbox is removed. */
+  prepare(uid: string, describe: () => Promise<KeptRecord | undefined>): void {
+    this.pending.set(uid, this.writeRecord(uid, describe));
+  }
+
+  private async writeRecord(uid: string, describe: () => Promise<KeptRecord | undefined>) {
     await this.loaded;
     try {
       // An earlier agent or attempt has kept the logs.
@@ -87,14 +92,15 @@ export class KeptLogs {
   }
 
   /** Moves the folder of a pod's logs here, or removes it if there is no record. */
-  async keep(folder: string, record: KeptRecord | undefined): Promise<void> {
+  async keep(uid: string, folder: string): Promise<void> {
     const { files } = this.options;
+    const record = await this.pending.get(uid);
+    this.pending.delete(uid);
     if (!record) return files.remove(folder);
-    const { uid } = record.pod;
-    const entry = { record, bytes: 0 };
+    const entry = { record, bytes: 0, moved: files.rename(folder, keptFolderOf(uid)) };
     this.entries.set(uid, entry);
     try {
-      await files.rename(folder, keptFolderOf(uid));
+      await entry.moved;
     } catch (error) {
       // A pod that has printed nothing may have no folder.
       if (!hasCode(error, 'NOT_FOUND')) {
@@ -111,17 +117,22 @@ export class KeptLogs {
 
   async list({ namespaceUid, name, owner }: KeptLogsRequest): Promise<KeptPods> {
     await this.loaded;
+    // A Job fails as soon as its pod has stopped, and the user asks at once.
+    const records = new Set(await Promise.all(this.pending.values()));
+    for (const { record } of this.entries.values()) records.add(record);
     const isOwner = (one: Owner) =>
       one.kind === owner?.kind && one.name === owner.name && (owner.uid ?? one.uid) === one.uid;
-    const pods = [...this.entries.values()]
-      .filter(({ record }) => record.namespaceUid === namespaceUid && !this.hasExpired(record))
-      .map(({ record }) => record.pod)
+    const pods = [...records]
+      .flatMap((record) =>
+        record?.namespaceUid === namespaceUid && !this.hasExpired(record) ? record.pod : [],
+      )
       .filter((pod) => (name ?? pod.name) === pod.name && (!owner || pod.owners.some(isOwner)));
     return listOfKeptPods(pods);
   }
 
   async find(uid: string): Promise<KeptRecord | undefined> {
     await this.loaded;
+    await this.entries.get(uid)?.moved?.catch(() => {});
     const record = this.entries.get(uid)?.record;
     return record && !this.hasExpired(record) ? record : undefined;
   }

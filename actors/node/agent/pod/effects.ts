@@ -176,13 +176,13 @@ async function release(worker: PodScope, sandboxId: string | undefined): Promise
 async function remove(worker: PodScope): Promise<PodEvent> {
   const { node, pod } = worker;
   const uid = pod.metadata.uid!;
-  const record = node.keptLogs.prepare(uid, () => recordOf(worker));
+  node.keptLogs.prepare(uid, () => recordOf(worker));
   for (const id of worker.sandboxes) {
     await node.runtime.call((runtime) => runtime.stopPodSandbox(id));
     await node.runtime.call((runtime) => runtime.removePodSandbox(id));
   }
   await node.cgroups.remove(cgroupOf(node, uid));
-  await node.keptLogs.keep(logFolderOf(pod), await record);
+  await node.keptLogs.keep(uid, logFolderOf(pod));
   // Its namespace may have been deleted while the pod was still terminating.
   if (worker.isUnassigned) void node.keptLogs.checkNamespaces(pod.metadata.namespace);
   await worker.volumes.remove();

@@ -106,6 +106,18 @@ test('a deletion succeeds if its log cannot be kept', async () => {
   ]);
 });
 
+test('a log that is requested while its folder moves is complete', async () => {
+  await using cluster = await logCluster();
+  await cluster.apply(podOf('web'));
+  const files = cluster.files();
+  const rename = files.rename.bind(files);
+  jest
+    .spyOn(files, 'rename')
+    .mockImplementation((from, to) => cluster.clock.sleep(2_000).then(() => rename(from, to)));
+  await cluster.remove('pods', 'web', {}, 1_000);
+  expect((await cluster.troupe('logs web --deleted')).out).toBe('v1 started\n');
+});
+
 test('a reader that is behind when its pod is deleted gets the rest', async () => {
   await using cluster = await logCluster();
   const { clock, client } = cluster;
