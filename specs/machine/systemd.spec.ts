@@ -68,6 +68,13 @@ test('the unit takes over the running containers', async () => {
   expect(await cluster.running('web')).toEqual(before);
 });
 
+test('the unit gets a new flag without a restart of its own, and keeps it for the reboot below', async () => {
+  const supervisor = () => machine.run('systemctl show --property=MainPID troupe');
+  const before = [await supervisor(), await cluster.running('web')];
+  await machine.run('troupe up --detach --wait 10m --max-pods 33');
+  expect([await supervisor(), await cluster.running('web')]).toEqual(before);
+});
+
 test('pods resolve names while the unit is stopped, and the next agent adopts the DNS process', async () => {
   const servers = () => machine.run("grep -sla 'dns-standb[y]' /proc/[0-9]*/cmdline | cut -d / -f 3");
   const pid = await servers();
@@ -90,6 +97,7 @@ test('after a reboot, the unit starts the pods with their volumes', async () => 
   await machine.boot();
   await cluster.running('web', web);
   await cluster.running('client', client);
+  expect((await cluster.call('GET', '/api/v1/nodes/emulated')).status.capacity.pods).toBe('33');
   expect(await cluster.exec('client', FETCH)).toBe('kept');
 });
 
