@@ -148,7 +148,7 @@ test('if nats-server or the host fails to start, the previous flags run again', 
   const [before, pods] = [files(), await maxPods()];
   const failures = {
     [`--listen 127.0.0.2:${port} --websocket-listen 127.0.0.2:${port}`]: 'address already in use',
-    '--load-balancer-pool 10.96.0.0/24 --max-pods 41': 'the host exited',
+    '--replicas 3 --max-pods 41': 'the host exited',
   };
   for (const [flags, reason] of Object.entries(failures)) {
     const output = await up(flags, 1);

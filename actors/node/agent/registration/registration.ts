@@ -237,6 +237,8 @@ export class Registration {
     const node = (await client.callApi('apply', id, this.manifest())) as Node;
     this.createdAt = node.metadata.creationTimestamp;
     this.uid = node.metadata.uid;
+    // A restart of the agent is no transition.
+    if (this.conditions.length === 0) this.conditions = [...(node.status?.conditions ?? [])];
     const missing = taints.filter(({ key }) => !node.spec?.taints?.some((one) => one.key === key));
     if (missing.length > 0)
       trace.log('warn', 'taints are not added to an existing Node', { taints: missing });
