@@ -130,7 +130,6 @@ test('a restart of the host or the agent leaves NATS and Services alone', async 
 
 test('--listen costs one short reconnection, and no request to a Service', async () => {
   const { failures, outagesMs } = await change(`--listen ${address}:4222`);
-  console.log(outagesMs, failures.length, slowdown());
   expect(failures.filter((one) => one.startsWith('service:'))).toEqual([]);
   expect(outagesMs).toHaveLength(1);
   expect(outagesMs[0]).toBeLessThan(3_000 * slowdown());
