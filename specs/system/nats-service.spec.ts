@@ -205,8 +205,13 @@ test('a release that replies only with errors is rejected, and the old pods keep
   await shell('troupe rollout status deployment/prices');
 });
 
-test('the first request starts a pod, and the manifests can be applied again', async () => {
-  expect(await shell(SCALE!)).toContain('tea costs 4 euros');
+test('the first request starts a pod, also after a release that crashes, and the manifests can be applied again', async () => {
+  const [apply, wait, request] = SCALE!.trim().split('\n');
+  await shell(`troupe annotate deployment prices troupe.dev/trial-\n${apply}\n${wait}`);
+  await shell(CRASH!.split('\n')[0]!);
+  await expect(shell('troupe rollout status deployment/prices')).rejects.toThrow('prices exited with 1');
+  expect(await shell(request!)).toContain('tea costs 4 euros');
+  await shell('troupe rollout undo deployment/prices');
   await shell('troupe apply -f prices.yaml -f bot.yaml -f autoscaler.yaml');
   expect((await cluster.client.resource('deployments').get('prices')).spec!.replicas).toBe(1);
   expect(await shell(CLEAN_UP!)).toMatch(/deployment\S* "prices" deleted/);
