@@ -52,6 +52,8 @@ export interface Comparison {
   readonly marks: readonly (Sides<number> & { readonly busyMs: number })[];
   /** The work of an old pod since the new pod last did any. */
   readonly missed: number;
+  /** The new pod has subscribed or pulled. */
+  readonly isServing: boolean;
   /** Set while the new pod has received work and has never ended any: how much, and for how long. */
   readonly silence?: { readonly work: number; readonly ms: number; readonly isUnproven: boolean };
   /** The messages without a reply subject that the new pod has received. */
@@ -72,6 +74,7 @@ export const NO_COMPARISON: Comparison = {
   patienceMs: MIN_PATIENCE_MS,
   marks: [],
   missed: 0,
+  isServing: false,
   heard: 0,
 };
 
@@ -135,6 +138,7 @@ export function compare(
     patienceMs,
     marks: withMark(last(uid) ? before.marks : [], mark, patienceMs),
     missed: isActive ? 0 : before.missed + (old.done + old.heard) / Math.max(1, known.length),
+    isServing: pods[uid]!.isServing,
     heard: before.heard + fresh.heard,
   };
 }
@@ -206,6 +210,8 @@ export function assess(comparison: Comparison, isFinal: boolean): Assessment {
   }
   if (isFinal && silence && silence.ms >= patienceMs && open.old <= 0)
     return fault('WorkUnanswered', `sent no reply or ack for any of its ${silence.work} messages`);
+  if (isFinal && missed > 0 && !comparison.isServing)
+    return fault('NoWorkDone', 'neither subscribed nor pulled, while the old pods had work');
   if (isFinal && missed >= IDLE_WORK)
     return fault('NoWorkDone', `handled no message while each old pod got about ${Math.round(missed)}`);
   const hasWork = total.fresh.done + total.old.done + open.fresh > 0;
