@@ -90,9 +90,6 @@ const HINTS = {
   } satisfies Record<string, Hints>,
 };
 
-/** On an object, `"true"`: as in Kubernetes, it is accepted while a class of k3s that it names is missing. */
-export const ALLOW_MISSING_CLASS = 'troupe.dev/allow-missing-class';
-
 const own = <T>(table: Readonly<Record<string, T>> | undefined, key: string): T | undefined =>
   table && Object.hasOwn(table, key) ? table[key] : undefined;
 const suffix = (hint: string | undefined): string => (hint ? `: on Troupe, ${hint}; ${GUIDE}` : '');

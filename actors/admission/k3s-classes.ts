@@ -1,10 +1,9 @@
-// Refuses an object that names a class which k3s installs and this cluster lacks, since it would wait for ever. Like an
-// unknown field, that is an error only under strict validation. Controllers and restores get a warning.
-import { Findings, quote } from '../../schemas/findings.ts';
-import { ALLOW_MISSING_CLASS, nameHint } from '../../schemas/k3s-hints.ts';
+// Warns of an object that names a class which k3s installs and this cluster lacks. As in Kubernetes, it is stored, and
+// waits for the class.
+import { quote } from '../../schemas/findings.ts';
+import { nameHint } from '../../schemas/k3s-hints.ts';
 import type { Kinds } from '../../schemas/kind-types.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { invalid } from '../../schemas/validate.ts';
 import type { AdmissionHost, AdmissionPlugin } from '../resources/index.ts';
 
 type ClaimSpec = Kinds['persistentvolumeclaims']['spec'];
@@ -18,24 +17,19 @@ interface Reference {
 export const k3sClasses: AdmissionPlugin<KubeObject> = {
   name: 'K3sClasses',
   kinds: ['persistentvolumeclaims', 'statefulsets', 'ingresses', 'storageclasses'],
-  async validate({ id, kind, object, oldObject, options, warn }, host) {
-    if (object.metadata.annotations?.[ALLOW_MISSING_CLASS] === 'true') return;
+  async validate({ object, oldObject, warn }, host) {
     if (object.kind === 'StorageClass' && !oldObject) {
       const { provisioner } = object as Kinds['storageclasses'];
       const hint = nameHint('provisioner', provisioner);
       if (hint) warn(`provisioner: ${quote(provisioner)} is not built in${hint}`);
     }
-    const findings = new Findings();
     for (const reference of referencesOf(object)) {
       const { type, field, name } = reference;
       const hint = nameHint(type, name);
       if (!hint || (oldObject && referencesOf(oldObject).some((old) => old.name === name))) continue;
       if (await isInstalled(reference, host)) continue;
-      const detail = `the ${type} does not exist${hint}`;
-      if (options.fieldValidation === 'Strict') findings.invalid(field, name, detail);
-      else warn(`${field}: ${quote(name)}: ${detail}`);
+      warn(`${field}: the ${type} ${quote(name)} does not exist${hint}`);
     }
-    if (!findings.clean) throw invalid(kind, id.name, findings.causes);
   },
 };
 

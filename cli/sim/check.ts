@@ -171,12 +171,11 @@ async function runCheck(
   await using revisions = new Revisions(io);
   const sides = await revisions.sidesOf(paths, { ...flags, namespace });
   if (flags.fix) checkFixable(paths);
-  const loaded = await loadInput({ ...sides, recursive, namespace, waits: flags.wait });
+  const input = await loadInput({ ...sides, recursive, namespace, waits: flags.wait });
   const config = readConfig(
-    loaded,
+    input,
     flags.config === undefined ? undefined : await readDocument(session, flags.config),
   );
-  const input = loaded.withProfile(config.cluster.profile);
   await using pool = new WorkerPool(workers ?? availableParallelism(), [], io);
   const map: CheckOptions['map'] = (items, work) =>
     pool.map(

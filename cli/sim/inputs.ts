@@ -58,10 +58,7 @@ export async function readInputs(session: Session, flags: InputFlags, fork?: For
     // Modules and forks define kinds that the manifests do not show.
     const stubs =
       flags.stubs && hasRendered && !flags.module && !fork
-        ? stubsFor(
-            manifests.map((manifest) => withNamespace(manifest, namespace)),
-            scenario.cluster.profile,
-          )
+        ? stubsFor(manifests.map((manifest) => withNamespace(manifest, namespace)))
         : [];
     const unused = labDocuments.filter(
       ({ value }) => (value as KubeObject).kind === 'Scenario' && !flags.scenario,

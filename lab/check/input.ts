@@ -1,5 +1,4 @@
 // Loads the manifests of a check, and remembers the file and line of each field.
-
 import { UsageError } from '../../daemon/usage-error.ts';
 import { BUILT_IN } from '../../schemas/kinds.ts';
 import { type Manifest, parseManifests } from '../../schemas/manifest.ts';
@@ -10,7 +9,6 @@ import { withAllocatedMarked } from '../engine/allocated-fields.ts';
 import { asCreated } from '../engine/helm-apply.ts';
 import { hookEventsOf, isInstalled } from '../engine/hooks.ts';
 import { labelOf } from '../engine/objects.ts';
-import type { ProfileName } from '../scenarios/scenario.ts';
 import type { Release } from './application.ts';
 import { keysOf } from './created-stubs.ts';
 import type { Edit } from './findings.ts';
@@ -69,7 +67,6 @@ export interface InputOptions {
   readonly previous?: Pick<InputOptions, 'paths' | 'sources'>;
   /** The release is installed with Helm's `--wait`. */
   readonly waits?: boolean;
-  readonly profile?: ProfileName;
 }
 
 export interface CheckInput {
@@ -88,8 +85,6 @@ export interface CheckInput {
   readonly texts: ReadonlyMap<string, string>;
   /** Reads the input again, with these texts in place of those of the same name. */
   withTexts(texts: ReadonlyMap<string, string>): CheckInput;
-  /** The input with the stubs of this profile. */
-  withProfile(profile: ProfileName | undefined): CheckInput;
   /** The input if its manifests had the edits. */
   withEdits(edits: readonly Edit[]): CheckInput;
   /** Renders the upgrade again for the charts that call `lookup`. A failure becomes a warning. */
@@ -122,7 +117,7 @@ function inputOf(options: InputOptions, parsed: Parsed, old?: Parsed): CheckInpu
     const hint = options.skipped?.[0] ? `\n${skippedText(options.skipped[0])}` : '';
     throw new UsageError(`no objects to check in ${options.paths.join(', ')}${hint}`);
   }
-  const stubs = stubsFor(own, options.profile);
+  const stubs = stubsFor(own);
   const marked = stubs.map(({ object, creator }) =>
     counterpart(own, object) ? object : asStub(object, creator),
   );
@@ -164,7 +159,6 @@ function inputOf(options: InputOptions, parsed: Parsed, old?: Parsed): CheckInpu
       const changed = files.map((file) => ({ ...file, text: texts.get(file.name) ?? file.text }));
       return inputOf(options, parseSources(changed), old);
     },
-    withProfile: (profile) => inputOf({ ...options, profile }, parsed, old),
     withEdits(edits) {
       const edit = (list: readonly Located[]): Located[] => editedManifests(list, edits, options);
       return inputOf(

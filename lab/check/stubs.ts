@@ -6,30 +6,21 @@ import { BUILT_IN } from '../../schemas/kinds.ts';
 import { labelErrors, subdomainErrors } from '../../schemas/names.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { FALLBACK_CLASS } from '../../schemas/volume/default-class.ts';
-import type { ProfileName } from '../scenarios/scenario.ts';
 import { networkDiskClass } from '../sim/network-disks.ts';
 import { createdStubs, isMisspelling, type Stub } from './created-stubs.ts';
 import { fieldsOf, valueAt } from './patch.ts';
-
-type HintedStub = Stub & { readonly hint: string };
 
 export const ANY_SCHEMA = {
   openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true },
 };
 const BUILT_IN_GROUPS = new Set(BUILT_IN.all.map(groupOf));
 
-/**
- * The objects have not been validated yet, so any field may have any type. With the profile `troupe`, what k3s and its
- * add-ons provide gets no stub, so the API refuses it as a cluster would.
- */
-export function stubsFor(objects: readonly KubeObject[], profile?: ProfileName): Stub[] {
-  const installed = [...classStubs(objects), ...definitionStubs(objects)]
-    .filter(({ hint }) => !hint || profile !== 'troupe')
-    .map(({ object, assumption, hint }) => ({ object, assumption: assumption + hint }));
-  return [...installed, ...createdStubs(objects)];
+/** The objects have not been validated yet, so any field may have any type. */
+export function stubsFor(objects: readonly KubeObject[]): Stub[] {
+  return [...classStubs(objects), ...definitionStubs(objects), ...createdStubs(objects)];
 }
 
-function classStubs(objects: readonly KubeObject[]): HintedStub[] {
+function classStubs(objects: readonly KubeObject[]): Stub[] {
   const ofKind = (kind: string): KubeObject[] => objects.filter((object) => object.kind === kind);
   const classesIn = (holders: readonly KubeObject[]): unknown[] =>
     holders.flatMap(({ spec }) =>
@@ -45,13 +36,12 @@ function classStubs(objects: readonly KubeObject[]): HintedStub[] {
     .filter((name) => !unused.some((other) => isMisspelling(name, other)))
     .map((name) => ({
       object: networkDiskClass(name),
-      assumption: `StorageClass ${name} exists and provisions zonal network disks`,
-      hint: nameHint('StorageClass', name),
+      assumption: `StorageClass ${name} exists and provisions zonal network disks${nameHint('StorageClass', name)}`,
     }));
 }
 
 /** An unknown kind or version in a built-in group is a mistake, and so is a version that a given definition lacks. */
-function definitionStubs(objects: readonly KubeObject[]): HintedStub[] {
+function definitionStubs(objects: readonly KubeObject[]): Stub[] {
   const defined = objects
     .filter(({ kind }) => kind === 'CustomResourceDefinition')
     .map(({ spec }) => `${valueAt(spec, 'names.kind')}.${spec?.group}`);
@@ -71,8 +61,7 @@ function definitionStubs(objects: readonly KubeObject[]): HintedStub[] {
   }
   return [...missing].map(([key, { group, kind, versions }]) => ({
     object: definitionOf(group, kind, [...versions]),
-    assumption: `The CustomResourceDefinition of ${key} exists. Its objects are not validated or reconciled`,
-    hint: kindHint(`${group}/`, kind),
+    assumption: `The CustomResourceDefinition of ${key} exists. Its objects are not validated or reconciled${kindHint(`${group}/`, kind)}`,
   }));
 }
 

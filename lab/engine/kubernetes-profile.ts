@@ -1,10 +1,7 @@
 // The parts of the Kubernetes profile that the simulation and the lab's machines share.
-
 import type { AgentLimits } from '../../actors/node/agent/limits.ts';
 import { IGNORE_ATTACHMENTS } from '../../actors/pod/scheduling/volumes.ts';
-import { ALLOW_MISSING_CLASS, nameHint } from '../../schemas/k3s-hints.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { Ingress } from '../../schemas/service/ingress.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
 import { UPDATE_WHEN_READY } from '../../schemas/workload/well-known-keys.ts';
 import type { Step } from '../scenarios/scenario.ts';
@@ -31,13 +28,7 @@ export function objectForKubernetes(object: KubeObject): KubeObject {
     const volumeAttributes = { ...csi.volumeAttributes, [IGNORE_ATTACHMENTS]: 'true' };
     return { ...object, spec: { ...object.spec, csi: { ...csi, volumeAttributes } } };
   }
-  if (object?.kind === 'Ingress' && nameHint('IngressClass', (object as Ingress).spec?.ingressClassName))
-    return annotated(object, ALLOW_MISSING_CLASS);
-  const isSet = object?.kind === 'StatefulSet' && object.apiVersion === 'apps/v1';
-  return isSet ? annotated(object, UPDATE_WHEN_READY) : object;
-}
-
-function annotated(object: KubeObject, key: string): KubeObject {
-  const annotations = { ...object.metadata?.annotations, [key]: 'true' };
+  if (object?.kind !== 'StatefulSet' || object.apiVersion !== 'apps/v1') return object;
+  const annotations = { ...object.metadata?.annotations, [UPDATE_WHEN_READY]: 'true' };
   return { ...object, metadata: { ...object.metadata, annotations } };
 }

@@ -44,7 +44,6 @@ const FIRST_KINDS = [
   'CustomResourceDefinition',
   'PriorityClass',
   'StorageClass',
-  'IngressClass',
   'ServiceAccount',
 ];
 

@@ -50,14 +50,14 @@ function run(text: string): Promise<string> {
 }
 
 test.each([
-  ['apply', claim('local-path'), 'on Troupe, use troupe-local-path'],
-  ['apply --server-side', ingress('traefik'), 'on Troupe, install Traefik first'],
-  ['create', statefulSet('local-path'), 'on Troupe, use troupe-local-path'],
+  ['apply --dry-run=server', claim('local-path'), 'on Troupe, use troupe-local-path'],
+  ['apply --server-side --dry-run=server', ingress('traefik'), 'on Troupe, install Traefik first'],
+  ['create --dry-run=server', statefulSet('local-path'), 'on Troupe, use troupe-local-path'],
   ['apply', natsStream({ maxAge: '1h' }), 'unknown field "spec.maxAge" (use max_age)'],
   ['apply --server-side', natsStream({ replicas: 3 }), 'not declared in schema (use num_replicas)'],
 ])('kubectl %s prints the hint (%#)', async (command, object, hint) => {
   expect(await kubectl.run(`${command} -f -`, JSON.stringify(object))).toMatchObject({
-    code: 1,
+    code: object.kind === 'NatsStream' ? 1 : 0,
     stderr: expect.stringContaining(hint),
   });
 });

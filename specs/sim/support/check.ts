@@ -45,11 +45,10 @@ export async function check(
     previous,
     waits,
   });
-  const config = readConfig(input);
   const replays: ReplayFile[] = [];
   const report = await checkApplication({
-    input: input.withProfile(config.cluster.profile),
-    config,
+    input,
+    config: readConfig(input),
     seed: 1,
     only,
     failOn,

@@ -4,7 +4,7 @@ import { type Cluster, startCluster } from 'troupe';
 import { parseAllDocuments } from 'yaml';
 import { toYaml } from '../../../schemas/manifest.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { check, checkConfig } from '../../sim/support/check.ts';
+import { check } from '../../sim/support/check.ts';
 import {
   claim,
   definitionOf,
@@ -29,7 +29,6 @@ const traefik = objectOf(
   { controller: 'traefik.io/ingress-controller' },
   'traefik',
 );
-const config = checkConfig({ cluster: { profile: 'troupe' } });
 const scaledObject = objectOf('keda.sh/v1alpha1', 'ScaledObject', {});
 const filesOf = (...objects: object[]) => ({ files: { 'a.yaml': objects.map(toYaml).join('---\n') } });
 
@@ -61,12 +60,9 @@ const FIELDS: [KubeObject, string][] = [
   [objectOf('autoscaling/v2', 'HorizontalPodAutoscaler', { maxReplicaCount: 3 }), '(use maxReplicas)'],
 ];
 const CLASSES: [KubeObject, string][] = [
-  [
-    claim('local-path'),
-    'spec.storageClassName: Invalid value: "local-path": the StorageClass does not exist',
-  ],
+  [claim('local-path'), 'spec.storageClassName: the StorageClass "local-path" does not exist'],
   [statefulSet('local-path'), 'on Troupe, use troupe-local-path'],
-  [ingress('traefik'), 'the IngressClass does not exist: on Troupe, install Traefik first'],
+  [ingress('traefik'), 'the IngressClass "traefik" does not exist: on Troupe, install Traefik first'],
 ];
 
 describe('a cluster without them', () => {
@@ -78,7 +74,7 @@ describe('a cluster without them', () => {
   });
   afterAll(() => Promise.all([rig.stop(), cluster.close()]));
 
-  test.each([...KINDS, ...FIELDS, ...CLASSES])(
+  test.each([...KINDS, ...FIELDS])(
     'troupe apply and the library name the replacement (%#)',
     async (object, hint) => {
       for (const flag of ['', ' --dry-run=server'])
@@ -94,14 +90,18 @@ describe('a cluster without them', () => {
     expect((await rig.run('apply -f a.yaml --dry-run=client', filesOf(object))).err).toContain(hint);
   });
 
-  test.each([KINDS[5]!, FIELDS[0]!, ...CLASSES])(
-    'so does sim check with the profile troupe [long] (%#)',
-    async (object, hint) => {
-      await expect(check([object, config], ['install'])).rejects.toThrow(hint);
-    },
-  );
+  test.each(CLASSES)('a missing class is a warning (%#)', async (object, hint) => {
+    expect(await rig.run('apply -f a.yaml --dry-run=server', filesOf(object))).toMatchObject({
+      code: 0,
+      err: expect.stringContaining(hint),
+    });
+  });
 
-  test('with the profile kubernetes it assumes them, and names the replacement [long]', async () => {
+  test('sim check names the replacement of a field [long]', async () => {
+    await expect(check([FIELDS[0]![0]], ['install'])).rejects.toThrow(FIELDS[0]![1]);
+  });
+
+  test('sim check assumes them, and names the replacement [long]', async () => {
     const { assumptions } = await check(
       [scaledObject, statefulSet('local-path'), ingress('traefik')],
       ['install'],
@@ -115,7 +115,7 @@ describe('a cluster without them', () => {
       traefik,
       definitionOf('keda.sh', 'ScaledObject', 'v1alpha1'),
     ];
-    const objects = [scaledObject, statefulSet('local-path'), ingress('traefik'), ...installed, config];
+    const objects = [scaledObject, statefulSet('local-path'), ingress('traefik'), ...installed];
     const { assumptions, findings } = await check(objects, ['install']);
     expect(JSON.stringify([assumptions, findings])).not.toContain('on Troupe');
   });
@@ -174,12 +174,12 @@ describe('a cluster that changes', () => {
     expect(applied[1]).toMatchObject({ result: 'created', warnings: [] });
   });
 
-  test('only warns without strict validation, and the stored objects stay editable', async () => {
+  test('a missing class is named once, and again by the claim', async () => {
     for (const object of [claim('local-path'), ingress('traefik')]) {
-      const [applied] = await cluster.apply(object, { fieldValidation: 'Warn' });
+      const [applied] = await cluster.apply(object);
       expect(applied!.warnings).toEqual([expect.stringContaining('does not exist: on Troupe')]);
       const labelled = { ...object, metadata: { name: 'a', labels: { a: 'b' } } };
-      expect(await cluster.apply(labelled)).toMatchObject([{ result: 'configured' }]);
+      expect(await cluster.apply(labelled)).toMatchObject([{ result: 'configured', warnings: [] }]);
     }
     for await (const { object } of cluster.watch('events', { namespace: 'default' })) {
       if (object.reason !== 'ProvisioningFailed') continue;
@@ -188,9 +188,10 @@ describe('a cluster that changes', () => {
     }
   });
 
-  test('refuses to move an Ingress to the missing class', async () => {
+  test('warns of an Ingress that moves to the missing class', async () => {
     await cluster.apply(ingress('nginx'));
-    await expect(cluster.apply(ingress('traefik'))).rejects.toThrow('install Traefik first');
+    const [applied] = await cluster.apply(ingress('traefik'));
+    expect(applied!.warnings).toEqual([expect.stringContaining('install Traefik first')]);
   });
 
   test("warns of k3s' own class", async () => {
