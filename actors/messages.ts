@@ -155,7 +155,7 @@ export const API_MESSAGES: readonly MessageRow[] = [
   ),
   row(
     'keptlogs',
-    'The deleted pods of one name or all (`_`) whose [logs are kept](../retention.md#logs-of-deleted-pods), ' +
+    'The deleted pods of one name or all (`_`) whose [logs are kept](retention.md#logs-of-deleted-pods), ' +
       'at most 100. `unread` names the nodes that could not be asked.',
     'nothing, or `{ owner: { kind, name, uid } }`, where `uid` is optional',
     '`{ pods, omitted, unread }`',
