@@ -116,7 +116,7 @@ async function declareProgram(
     .configureHelp({
       showGlobalOptions: true,
       sortOptions: true,
-      compareOptions: (a, b) => sortKey(a).localeCompare(sortKey(b)),
+      ...OPTION_ORDER,
       helpWidth: 110,
       subcommandTerm: (sub) => sub.name(),
       visibleGlobalOptions: usedGlobalOptions,
@@ -169,6 +169,8 @@ async function declareProgram(
 
 /** As in commander, a flag's letter comes before its name. A second name does not. */
 const sortKey = (option: Option): string => /^-(\w)$/.exec(option.short ?? '')?.[1] ?? option.name();
+/** commander's types lack this method of its help. */
+const OPTION_ORDER = { compareOptions: (a: Option, b: Option) => sortKey(a).localeCompare(sortKey(b)) };
 
 /** commander's help, with the lists of options moved behind the lists of commands. */
 function helpWithCommandsFirst(command: Command, helper: Help): string {
