@@ -39,7 +39,8 @@ export function useActor(key: string): Actor {
   const stored = `${reloadKey} ${actor?.revision}`;
   const details = useQuery<ObjectDetails>(apiUrl('object', { key, at: route.at }), {
     cacheKey: key,
-    reloadKey: stored,
+    // A restart ages without a change of its pod.
+    reloadKey: `${stored} ${live.items.get(key)?.health}`,
   });
   const histories = useQuery<ActorHistory[]>(apiUrl('history', { key }), { reloadKey: stored }).data ?? [];
   const history = histories[0] ?? { key, commits: [] };

@@ -207,8 +207,10 @@ test('small cells follow their pods without a change of them, and a row shows al
   await own.advance('20s');
   opened = await openPage(browser, (await own.dashboard()).url);
   const { page } = opened;
-  await untilVisible(page, '.cell[data-health=warn]');
+  await page.locator('.cell[data-health=warn]').first().click();
+  await untilVisible(page, '.containers tr', 'Restarted');
   await own.advance('1m');
+  await untilVisible(page, '.containers tr', 'Running');
   await untilDetached(page, '.cell[data-health=warn]');
   expect(await page.locator('.cell[data-health=good]').count()).toBe(8);
   await page.getByRole('button', { name: 'and 2 more' }).click();
