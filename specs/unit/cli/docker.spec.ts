@@ -18,8 +18,8 @@ import {
 } from '../../../cli/docker/flags.ts';
 import { type DockerInvocation, RECORD_FILE } from '../../../cli/docker/locations.ts';
 import { mountFlag } from '../../../cli/docker/mounts.ts';
-import { defaultPoolOf, outerSettings } from '../../../cli/docker/outer-settings.ts';
-import { writeRecord } from '../../../cli/docker/record.ts';
+import { defaultPoolOf, flagsForNewContainer, outerSettings } from '../../../cli/docker/outer-settings.ts';
+import { readRecord, writeRecord } from '../../../cli/docker/record.ts';
 import { ROUTES } from '../../../cli/docker/routes.ts';
 import { run } from '../../../cli/run.ts';
 import type { CliWorld } from '../../../cli/session.ts';
@@ -277,6 +277,16 @@ describe('with --mount', () => {
       mounts: [],
       inherited: [],
     });
+  });
+
+  test('only the flags of the container and of its copied files need a new one', () => {
+    const needed = (options: Record<string, unknown>) =>
+      flagsForNewContainer(readRecord(directory)!, { ...settings(options), image: 'a' });
+    write('policy.yaml', '');
+    expect(needed({ backupDirectory: '/data/other', auditNats: true, dockerArg: ['--init'] })).toEqual([]);
+    expect(
+      needed({ publish: ['80'], forget: ['dockerArg'], auditPolicyFile: join(home, 'policy.yaml') }),
+    ).toEqual(['--publish', '--docker-arg', '--audit-policy-file']);
   });
 
   test('new values name those that they replace, without a secret', () => {
