@@ -60,7 +60,7 @@ export async function sendImages(
 ): Promise<string[]> {
   const chosen = new Map(images.map((image) => [image.name, platformFor(image, node)]));
   const layers = new Set([...chosen.values()].flatMap((one) => one.layers.map(({ digest }) => digest)));
-  const present = (await partsOnNode(open, node, { names: [], layers: [...layers] }))?.layers ?? [];
+  const present = (await partsOnNode(open, node, { names: [], layers: [...layers] })).found?.layers ?? [];
   const digests = Object.fromEntries([...chosen].map(([name, { config }]) => [name, config.digest]));
   const request = { images: [...chosen.keys()], digests };
   const send = (omitted: readonly string[]) =>
@@ -138,14 +138,13 @@ export async function writeAll(
   await stream.closeChannel(channel).catch(() => {});
 }
 
-/** Those of the parts that the node has. Undefined if the node does not say, and takes this for an empty removal. */
+/** `found` is undefined if the node does not say what it has, and takes this for an empty removal. */
 export async function partsOnNode(
   open: OpenImport,
   node: Node,
   find: ImageParts,
-): Promise<ImageParts | undefined> {
-  const result = await sendArchive(open, node, { images: [], remove: [], find });
-  return (result as { found?: ImageParts } | undefined)?.found;
+): Promise<{ readonly found?: ImageParts; readonly pauseImage?: string }> {
+  return (await sendArchive(open, node, { images: [], remove: [], find })) ?? {};
 }
 
 /** Resolves to the names that the node had. Errors: `CONFLICT` if a container uses one. */

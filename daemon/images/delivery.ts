@@ -189,25 +189,28 @@ export class ImageDelivery {
     state: NodeState,
   ): Promise<KeptImage | undefined> {
     const { view, world } = this.#host;
-    const found = await partsOnNode(this.#open, node, { names: images.map(({ name }) => name), layers: [] });
+    const { found, pauseImage } = await partsOnNode(this.#open, node, {
+      names: images.map(({ name }) => name),
+      layers: [],
+    });
     const present = found && new Set(found.names);
     const ranked = images.map((image) => {
       const pods = podsNaming(view, image.name, node.metadata.name);
       return {
         image,
-        pods: pods.length,
+        isNeeded: pods.length > 0 || image.name === pauseImage,
         isAwaited: pods.some((pod) => awaitedImages(pod).includes(image.name)),
       };
     });
-    ranked.sort((a, b) => Math.sign(b.pods) - Math.sign(a.pods) || b.image.order - a.image.order);
-    for (const { image, pods, isAwaited } of ranked) {
+    ranked.sort((a, b) => Number(b.isNeeded) - Number(a.isNeeded) || b.image.order - a.image.order);
+    for (const { image, isNeeded, isAwaited } of ranked) {
       const delivery = state.deliveries.get(keyOf(image))!;
       delivery.hasReceipt ||= await this.#store.hasReceipt('node', image, node);
       const isAbsent = present ? !present.has(image.name) : isAwaited;
       if (delivery.hasReceipt && !isAbsent && !state.overwritten.has(image.name)) {
         if (present) Object.assign(delivery, { attempts: 0, retryAt: 0 });
       } else if (world.clock.monotonic() >= delivery.retryAt) {
-        if (pods > 0 || !(await this.#store.hasReceipt('removed', image, node))) return image;
+        if (isNeeded || !(await this.#store.hasReceipt('removed', image, node))) return image;
       }
     }
     return undefined;

@@ -157,7 +157,8 @@ export type ImageParts = t.TypeOf<typeof ImageParts>;
  * `import`: a stream that carries an uncompressed OCI or Docker archive, whose images have these full names. With
  * `remove` it carries nothing, and ends with `removed`: those of the names that were imported on the node.
  * A node that has the images with these `digests` can end the stream before it has read the archive.
- * With `find` it ends with `found`: those of the parts that the node has. An OCI archive may omit such layers.
+ * With `find` it ends with `found`: those of the parts that the node has, and `pauseImage` if it knows that name.
+ * An OCI archive may omit such layers.
  * With `sparesPauseImage`, the node refuses the name of its pause image.
  */
 export const ImportRequest = t.intersection(

@@ -91,6 +91,7 @@ export async function imageCluster(environment = process.env, configuration = JE
     const received: { names: string[]; digests: string[] }[] = [];
     const importImages = runtime.importImages.bind(runtime);
     Object.assign(runtime, {
+      sandboxImage: async () => 'pause:v1',
       listImageBlobs: async () => received.flatMap(({ digests }) => digests),
       async importImages(request: Parameters<typeof importImages>[0]) {
         const files = await filesIn(request.archive);
@@ -104,7 +105,9 @@ export async function imageCluster(environment = process.env, configuration = JE
       },
     });
     await agent.ready;
-    const images = async () => (await runtime.listImages()).flatMap(({ tags }) => tags).sort();
+    // The first pod adds the runtime's own sandbox image.
+    const images = async () =>
+      (await runtime.listImages()).flatMap(({ tags, isPinned }) => (isPinned ? [] : tags)).sort();
     const has = (...names: string[]) =>
       holds(`${node} has ${names}`, async () => String(await images()) === String(names.map(full).sort()));
     return { runtime, received, images, has, stop };

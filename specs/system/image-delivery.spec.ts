@@ -131,14 +131,14 @@ test('a new release sends and stores only its new layer', async () => {
 test('a node gets back an image that it has lost, and an erased one first gets those of its pods', async () => {
   await using spec = await imageCluster();
   const node = await spec.addNode('n1');
-  const names = ['a:v1', 'db:v1', 'z:v1'];
+  const names = ['pause:v1', 'a:v1', 'db:v1', 'z:v1'];
   for (const name of names) await spec.importArchive(archiveOf([name]));
   await node.runtime.removeImage(full('a:v1'));
   await spec.importArchive(archiveOf(['z:v1']), '--node', 'n1');
   await spec.cluster.patch('nodes', 'n1', { metadata: { labels: { again: 'yes' } } });
   await node.has(...names);
   // The import for this node alone is not replaced.
-  expect(node.received.slice(3).map((one) => one.names)).toEqual([[full('z:v1')], [full('a:v1')]]);
+  expect(node.received.slice(4).map((one) => one.names)).toEqual([[full('z:v1')], [full('a:v1')]]);
 
   await node.stop();
   const containers = [{ name: 'main', image: 'db:v1', imagePullPolicy: 'Never' }];
@@ -146,8 +146,11 @@ test('a node gets back an image that it has lost, and an erased one first gets t
     .resource('pods')
     .create({ metadata: { name: 'db' }, spec: { nodeName: 'n1', containers } });
   const erased = await spec.addNode('n1');
+  await holds('db runs', async () => (await spec.cluster.get('pods', 'db')).status?.phase === 'Running');
   await erased.has(...names);
-  expect(erased.received.flatMap((one) => one.names)).toEqual(['db:v1', 'z:v1', 'a:v1'].map(full));
+  expect(erased.received.flatMap((one) => one.names)).toEqual(
+    ['db:v1', 'pause:v1', 'z:v1', 'a:v1'].map(full),
+  );
 });
 
 test('old releases make room unless a workload names them, and an import without room is refused', async () => {

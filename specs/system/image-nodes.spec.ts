@@ -14,7 +14,7 @@ import { tarOfFiles } from '../../lab/registry/tar.ts';
 import { type LayeredOptions, layeredArchive } from '../support/image-archives.ts';
 import { holds } from '../support/image-cluster.ts';
 import { npmEnvironment } from '../support/installed-package.ts';
-import { MAIN, type RealCluster, startRealCluster, troupe } from '../support/real-cluster.ts';
+import { MAIN, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 
 jest.setTimeout(180_000);
 const MB = 1_000_000;
@@ -29,13 +29,19 @@ const run = (main: string, args: string[], options = {}) =>
   String(execFileSync(process.execPath, [main, ...args], { stdio: 'pipe', ...options }));
 const context = () => ['--context-file', statePaths(cluster.directory).context];
 
-async function joinSecond(main = MAIN, ...more: string[]) {
+async function joinSecond(name = 'n2', main = MAIN, ...more: string[]) {
   const TROUPE_TOKEN = run(MAIN, ['token', 'create', '--directory', cluster.directory]).trim();
-  const flags = ['--name', 'n2', '--metrics-port', '0', '--directory', second];
+  const flags = ['--name', name, '--metrics-port', '0', '--directory', second];
   run(main, ['node', 'join', ...flags, ...more], { env: { ...process.env, TROUPE_TOKEN } });
 }
 
 const eraseSecond = () => troupe(['down', '--yes', '--directory', second]);
+
+async function replaceSecond(former: string, ...args: Parameters<typeof joinSecond>) {
+  await eraseSecond();
+  await cluster.client.delete('nodes', former);
+  await joinSecond(...args);
+}
 
 function ctr(directory: string, ...args: string[]) {
   const { socket } = containerdPaths(realNodePaths(statePaths(directory).node).containerd);
@@ -74,7 +80,10 @@ beforeAll(async () => {
   lastRelease = join(String(release).trim(), 'dist/bin/main.js');
   const data = await tarOfFiles([{ name: 'data', body: randomBytes(8 * MB) }]);
   base = [gunzipSync((await buildBusybox(work)).layer), data];
-  cluster = await startRealCluster({ runtime: 'containerd', flags: ['--audit-log-path', auditLog] });
+  cluster = await startRealCluster({
+    runtime: 'containerd',
+    flags: ['--audit-log-path', auditLog, '--node-monitor-grace-period', '12s'],
+  });
   await joinSecond();
 });
 
@@ -164,8 +173,8 @@ test('a developer imports the names of the team, with no right on nodes, and the
   expect(
     imports.map(({ requestURI, responseStatus }) => [decodeURIComponent(requestURI), responseStatus.code]),
   ).toEqual([
-    ['/apis/nats.troupe.dev/v1/images?name=localhost/bank/api:v1', 101],
-    ['/apis/nats.troupe.dev/v1/images?name=localhost/shop/oci:v2', 403],
+    ['/apis/nats.troupe.dev/v1/images?image=localhost/bank/api:v1', 101],
+    ['/apis/nats.troupe.dev/v1/images?image=localhost/shop/oci:v2', 403],
   ]);
 });
 
@@ -173,7 +182,7 @@ test('neither the command, the host nor an agent holds a large layer in memory',
   const file = join(work, 'large.tar');
   const layer = await tarOfFiles([{ name: 'large', body: Buffer.alloc(300 * MB, 'large') }]);
   writeFileSync(file, await layeredArchive({ 'large:v1': [layer] }));
-  const pids = [await cluster.pidOf('host'), await cluster.pidOf('agent')];
+  const pids = [await cluster.pidOf('host'), await cluster.pidOf('node')];
   const peaks = () =>
     pids.map((pid) => Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))![1]));
   const onExit = 'process.on("exit",()=>console.log(process.resourceUsage().maxRSS))';
@@ -194,7 +203,12 @@ test('an erased node gets the kept images again, also those that the last releas
   run(lastRelease, ['image', 'import', await releaseOf(['old:c', 'old:d'], 'oci'), ...context()]);
   expect((await cluster.troupe('image', 'remove', 'old:b', 'old:d')).code).toBe(0);
   await eraseSecond();
-  await joinSecond();
+  const isJoined = () =>
+    joinSecond().then(
+      () => true,
+      (error) => expect(error.message).toContain('already exists'),
+    );
+  await until('the name n2 is free', isJoined, 90_000);
   await Promise.all(['old:a', 'old:c'].map((image) => runs(image, 'n2')));
   const kept = (await store().catalog()).images.map(({ name }) => name).sort();
   const imported = () =>
@@ -205,23 +219,22 @@ test('an erased node gets the kept images again, also those that the last releas
   expect(imported()).toEqual(kept);
 });
 
-test('a node of the last release gets a new import, and after it was erased what its pods need', async () => {
-  await eraseSecond();
-  await joinSecond(lastRelease);
-  await runs('localhost/shop/oci:v2', 'n2');
+test('a node of the last release gets kept and new images, and a lost one for a pod', async () => {
+  await replaceSecond('n2', 'n3', lastRelease);
+  await runs('localhost/shop/oci:v2', 'n3');
   const name = 'localhost/shop/docker:v3';
   expect(await cluster.troupe('image', 'import', await releaseOf([name]))).toMatchObject({
     code: 0,
     stderr: '',
   });
-  await runs(name, 'n2');
+  ctr(second, 'images', 'remove', name);
+  await runs(name, 'n3');
 });
 
 test("a developer cannot import the name of a node's own pause image", async () => {
   const name = 'localhost/bank/pause:1';
-  await eraseSecond();
-  await joinSecond(MAIN, '--pause-image', name);
+  await replaceSecond('n3', 'n4', MAIN, '--pause-image', name);
   const { code, stderr } = await bob('import', await releaseOf([name]));
-  expect([code, stderr]).toEqual([1, expect.stringContaining('node/n2: only an administrator')]);
+  expect([code, stderr]).toEqual([1, expect.stringContaining('node/n4: only an administrator')]);
   expect((await bob('list')).stdout).not.toContain(name);
 });

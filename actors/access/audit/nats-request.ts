@@ -115,10 +115,10 @@ export function describeNatsRequest(
 /** The names of the images are in the URI. */
 function describeImagesRequest(verb: string, body: unknown): Omit<NatsRequest, 'annotations'> {
   const { names, images } = (body || {}) as Partial<ImagesImport & ImagesRemoval>;
-  const name = orUndefined(() => images?.map((image) => image.name) ?? names) ?? [];
+  const image = orUndefined(() => images?.map(({ name }) => name) ?? names) ?? [];
   const attributes = { ...IMPORT_RULE, verb };
   const address = { verb, plural: attributes.resource, namespace: '', name: '' };
-  const uri = uriOf(address, attributes, undefined, { name });
+  const uri = uriOf(address, attributes, undefined, { image });
   return { uri, attributes, isLongRunning: true, hasObjectBody: false, successCode: 101 };
 }
 

@@ -29,9 +29,10 @@ const CREDENTIAL = new RegExp(
 const API_PARAMETERS = new Set(
   (
     'allowWatchBookmarks asOf command container continue dryRun exclude fieldManager fieldSelector fieldValidation ' +
-    'follow force gracePeriodSeconds hash includeObject labelSelector limit limitBytes orphanDependents patchType ' +
-    'port ports pretty previous propagationPolicy resourceVersion resourceVersionMatch sendInitialEvents serverSide ' +
-    'since sinceSeconds sinceTime stderr stdin stdout tailLines timeout timeoutSeconds timestamps tty verbose watch'
+    'follow force gracePeriodSeconds hash image includeObject labelSelector limit limitBytes orphanDependents ' +
+    'patchType port ports pretty previous propagationPolicy resourceVersion resourceVersionMatch sendInitialEvents ' +
+    'serverSide since sinceSeconds sinceTime stderr stdin stdout tailLines timeout timeoutSeconds timestamps tty ' +
+    'verbose watch'
   ).split(' '),
 );
 const PUBLIC_SELECTOR = /^(metadata\.name(space)?|type)[=!]/;

@@ -23,7 +23,10 @@ export async function importImages(
     const listing =
       find.layers.length > 0 && node.runtime.call(async (one) => one.listImageBlobs?.()).catch(() => []);
     const blobs = new Set((await listing) || []);
-    return { found: { names, layers: find.layers.filter((digest) => blobs.has(digest)) } };
+    return {
+      found: { names, layers: find.layers.filter((digest) => blobs.has(digest)) },
+      pauseImage: await pauseImageOf(node),
+    };
   }
   if (sparesPauseImage) await refusePauseImage(node, remove ?? images);
   if (remove) {
@@ -56,9 +59,14 @@ export async function importImages(
   return {};
 }
 
-async function refusePauseImage({ runtime }: NodeScope, names: readonly string[]): Promise<void> {
+async function pauseImageOf({ runtime }: NodeScope): Promise<string | undefined> {
   const image = await runtime.call(async (one) => one.sandboxImage?.());
-  if (image && names.includes(fullImageName(image)))
+  return image && fullImageName(image);
+}
+
+async function refusePauseImage(node: NodeScope, names: readonly string[]): Promise<void> {
+  const image = await pauseImageOf(node);
+  if (image && names.includes(image))
     throw new TroupeError(
       'FORBIDDEN',
       `only an administrator may import or remove the pause image "${image}"`,
