@@ -2,6 +2,7 @@
 import type { Kinds } from '../kind-types.ts';
 import { TRIAL_CONDITION } from '../trial-annotation.ts';
 import { type ClusterObjects, childrenOf, conditionOf, type Finding, failure, waiting } from './cause.ts';
+import { scalingProblem } from './scaling.ts';
 
 export function trialProblem(deployment: Kinds['deployments'], objects: ClusterObjects): Finding | undefined {
   const suspects = childrenOf(deployment, ['ReplicaSet'], objects);
@@ -11,5 +12,6 @@ export function trialProblem(deployment: Kinds['deployments'], objects: ClusterO
     return { ...failure('ReleaseRejected', `${rejected.message}. ${advice}`, 'spec.template'), suspects };
   }
   const running = !deployment.spec?.paused && conditionOf(deployment, TRIAL_CONDITION, 'Unknown');
-  return running ? waiting('OnTrial', running.message ?? '', suspects) : undefined;
+  if (!running) return undefined;
+  return scalingProblem(deployment, objects) ?? waiting('OnTrial', running.message ?? '', suspects);
 }
