@@ -12,6 +12,7 @@ import { sendRequest } from '../../daemon/members/requests.ts';
 import { CLIENT_PORT, ROUTE_PORT } from '../../daemon/members/server-options.ts';
 import { hostPort, isLoopback, serverPaths } from '../../daemon/nats-server/index.ts';
 import { directoryFlag } from '../../daemon/printed-command.ts';
+import { logWarnings } from '../../daemon/reporting.ts';
 import { supervisorPid } from '../../daemon/start.ts';
 import type { ClusterPlan } from '../../daemon/state/state-directory.ts';
 import { canInstallUnit, UNIT_PATH } from '../../daemon/supervision/systemd-unit.ts';
@@ -24,6 +25,7 @@ import { UsageError } from '../errors.ts';
 import { asAdministrator } from '../join/administrator.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
+import { oldAddressWarnings } from '../up/old-address.ts';
 import { Progress } from '../up/progress.ts';
 import type { LocalMember } from './context.ts';
 
@@ -118,6 +120,9 @@ async function prepare(session: Session, { paths, plan }: LocalMember, flags: In
     log: (line: string) => progress.log(line),
   };
   progress.log(`moving NATS to ${remembered.listen}`);
-  await changeFlags(options, plan, { ...plan, listen: moved, flags: remembered });
+  const after = { ...plan, listen: moved, flags: remembered };
+  await changeFlags(options, plan, after);
   await createList(moved);
+  const oldNats = hostPort(current.address, current.port);
+  logWarnings(progress, await oldAddressWarnings(session, { paths, plan: after }, plan, oldNats));
 }

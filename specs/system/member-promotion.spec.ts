@@ -63,10 +63,12 @@ async function expectRefused(result: ReturnType<typeof promote>, message: RegExp
 }
 
 beforeAll(async () => {
-  await first.must(['up', '--detach', '--node', 'm1', ...SIMULATED, '--listen', address, ...WAIT]);
+  await first.must(['up', '--detach', '--node', 'm1', ...SIMULATED, ...WAIT]);
+  const { stdout, stderr } = await first.run(['member', 'invite', '--uses', '1', '--listen', address]);
+  expect(stderr).toContain('NATS has moved from 127.0.0.1');
+  invitation = /troupe1\.\S+/.exec(stdout)![0];
   nodeToken = (await first.must(['token', 'create', '--uses', '3'])).trim();
   expect(await joinAsNode(second, '--max-pods', '42')).toMatchObject({ code: 0 });
-  invitation = /troupe1\.\S+/.exec(await first.must(['member', 'invite', '--uses', '1']))![0];
   before = nodeState();
 });
 
