@@ -1,7 +1,7 @@
 // Turns the standalone store of the first member into a replicated one, when the second member joins. JetStream cannot
 // convert a store, so each stream of each account is copied from a snapshot, which keeps its revisions and consumers.
 // Source and target listen on temporary ports, so that no client sees an incomplete store. The server that the clients
-// know keeps JetStream until the target has a leader, and core NATS until the copy is complete.
+// know keeps JetStream until the target has a leader and the streams at rest, and core NATS until the end.
 
 import { rename } from 'node:fs/promises';
 import { createServer } from 'node:net';
@@ -21,7 +21,9 @@ import {
   checkIsComplete,
   copyStreams,
   failedCopy,
+  streamsAtRest,
   streamsOnDisk,
+  unchangedIn,
 } from '../store/copy.ts';
 import { StoreAccounts, type StoredStream } from '../store/inventory.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
@@ -58,6 +60,8 @@ export async function grow(store: PrivateStore, membership: Membership, running:
     });
     await using target = new StoreAccounts(store, [clustered.url]);
     await checkIsEmpty(store, target);
+    const replicas = replicasFor(grown.list);
+    const early = await copyAhead(store, running, target, replicas);
     const memoryStreams = await streamsInMemory(store, running);
     await closeStore(running, directory, clock);
     await changeStore(store, async (previous) => {
@@ -67,10 +71,12 @@ export async function grow(store: PrivateStore, membership: Membership, running:
         await checkIsIntact(store, await source.admin('Cluster'), previous);
         const streams = await source.inventory(1);
         checkIsComplete(directory, streamsOnDisk(previous), streams);
-        checkHasRoom(streams, diskSpace(directory).freeBytes);
+        const kept = await keepUnchanged(target, early, streams);
+        const rest = streams.filter((stream) => !kept.includes(stream));
+        checkHasRoom(rest, diskSpace(directory).freeBytes);
         for (const stream of memoryStreams) await createEmpty(store, target, stream);
-        await copyStreams(streams, source, target);
-        await replicate(store, target, streams, replicasFor(grown.list));
+        await copyStreams(rest, source, target);
+        await replicate(store, target, streams, replicas);
       }
       await target[Symbol.asyncDispose]();
       await Promise.all([standalone.stop(), clustered.stop()]);
@@ -79,6 +85,39 @@ export async function grow(store: PrivateStore, membership: Membership, running:
       await writeMembership(directory, grown);
     });
   });
+}
+
+/** Copies the large streams that are at rest, such as the kept images, while the clients still have JetStream. */
+async function copyAhead(
+  store: PrivateStore,
+  running: NatsServer,
+  target: StoreAccounts,
+  replicas: number,
+): Promise<StoredStream[]> {
+  await using source = new StoreAccounts(store, [running.url]);
+  const all = await source.inventory(1);
+  const streams = streamsAtRest(all, store.clock.now());
+  if (streams.length === 0) return [];
+  checkHasRoom(all, diskSpace(store.directory).freeBytes);
+  await copyStreams(streams, source, target);
+  // A client may have changed one since the inventory, so only the later comparison says whether the copy counts.
+  await untilReplicated(store, target, streams, replicas);
+  return streams;
+}
+
+/** Deletes each early copy whose stream has changed or is gone. Resolves to the streams that need no other copy. */
+async function keepUnchanged(
+  target: StoreAccounts,
+  early: readonly StoredStream[],
+  streams: readonly StoredStream[],
+): Promise<StoredStream[]> {
+  const kept: StoredStream[] = [];
+  for (const copied of early) {
+    const same = unchangedIn(streams, copied);
+    if (same) kept.push(same);
+    else await (await target.admin(copied.account)).deleteIfExists(copied.name, ELECTION_MS);
+  }
+  return kept;
 }
 
 /** They are created again, empty. */
@@ -128,12 +167,21 @@ async function replicate(
       checkCopy(streams, await target.inventory(replicas)),
     );
   await verify();
+  await untilReplicated(store, target, streams, replicas);
+  await verify();
+}
+
+async function untilReplicated(
+  store: PrivateStore,
+  target: StoreAccounts,
+  streams: readonly StoredStream[],
+  replicas: number,
+): Promise<void> {
   await retry(unlessRefused(store.clock, copyTimeMs(streams)), undefined, async () => {
     // A Raft log in memory would be lost in the restart that follows.
     const pending = await raiseReplicas(store, target, replicas, ({ config }) => config.storage === 'file');
     if (pending.length > 0) throw new TroupeError('TIMEOUT', `not replicated: ${pending.join(', ')}`);
   });
-  await verify();
 }
 
 /** A snapshot copies the files as they are, so both members would have the damage. */

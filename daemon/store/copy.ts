@@ -3,6 +3,7 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { StreamConfig } from '../../messaging/nats/stream-api.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { sameJson } from '../../schemas/json.ts';
 import { serverPaths } from '../nats-server/index.ts';
 import {
   describeStream,
@@ -77,6 +78,44 @@ export async function copyStreams(
     const [from, to] = [await source.admin(stream.account), await target.admin(stream.account)];
     await from.copyStream(stream.name, to, { keepsBatches: isUserStream(stream) }).catch(failedCopy(stream));
   }
+}
+
+/** A smaller stream is copied in an instant anyway. */
+const EARLY_BYTES = 4 * 2 ** 20;
+const AT_REST_MS = 5_000;
+
+/** True if a server changes no copy of this stream by itself, and the stream's state shows each change by a client. */
+function isSelfContained(stream: StoredStream, all: readonly StoredStream[]): boolean {
+  const { name, config, consumers } = stream;
+  const isLinked =
+    upstreamsOf(config).length > 0 || all.some((one) => upstreamsOf(one.config).includes(name));
+  const isPassive =
+    config.retention === 'limits' && !config.allow_msg_schedules && !removesMessages(stream, all);
+  return config.storage === 'file' && consumers.length === 0 && !isLinked && isPassive;
+}
+
+/** The large streams whose copy is likely to be still current a little later. */
+export function streamsAtRest(streams: readonly StoredStream[], now: number): StoredStream[] {
+  return streams.filter(
+    (stream) =>
+      stream.state.bytes >= EARLY_BYTES &&
+      now - Date.parse(stream.state.last_ts ?? '') >= AT_REST_MS &&
+      isSelfContained(stream, streams),
+  );
+}
+
+/** Finds `earlier` in a later inventory, if it has the same configuration and messages, and still no consumer. */
+export function unchangedIn(
+  streams: readonly StoredStream[],
+  earlier: StoredStream,
+): StoredStream | undefined {
+  const contentOf = ({ config, state: { messages, bytes, first_seq, last_seq, last_ts } }: StoredStream) => [
+    config,
+    [messages, bytes, first_seq, last_seq, last_ts],
+  ];
+  const found = streams.find((stream) => isSameStream(stream, earlier));
+  const isSame = found && isSelfContained(found, streams) && sameJson(contentOf(found), contentOf(earlier));
+  return isSame ? found : undefined;
 }
 
 export const failedCopy =

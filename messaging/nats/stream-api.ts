@@ -37,6 +37,7 @@ export interface StreamInfo {
     readonly first_seq: number;
     readonly first_ts?: string;
     readonly last_seq: number;
+    readonly last_ts?: string;
     readonly messages: number;
     readonly bytes: number;
     readonly num_subjects?: number;
