@@ -61,7 +61,9 @@ function definitionStubs(objects: readonly KubeObject[]): Stub[] {
   }
   return [...missing].map(([key, { group, kind, versions }]) => ({
     object: definitionOf(group, kind, [...versions]),
-    assumption: `The CustomResourceDefinition of ${key} exists. Its objects are not validated or reconciled${kindHint(`${group}/`, kind)}`,
+    assumption:
+      `The CustomResourceDefinition of ${key} exists. Its objects are not validated or reconciled` +
+      kindHint(`${group}/`, kind),
   }));
 }
 
