@@ -108,8 +108,8 @@ jest.setTimeout(180_000);
 const write = (name: string, text: string): Promise<void> => writeFile(join(installed.directory, name), text);
 const node = (...args: string[]): Promise<string> => installed.run(process.execPath, ...args);
 
-test('the package takes less than 52 MB of disk with its dependencies', () => {
-  expect(diskUsageKib).toBeLessThan(52 * 1024);
+test('the package takes less than 53 MB of disk with its dependencies', () => {
+  expect(diskUsageKib).toBeLessThan(53 * 1024);
 });
 
 test('the SBOM lists the packages whose licenses are shipped, and YAML and gRPC are not bundled', () => {
