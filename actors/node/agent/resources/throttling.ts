@@ -15,13 +15,18 @@ const INTERVALS = 2;
 /** The shares of an interval's periods that begin and that keep the condition. The gap saves writes of the status. */
 const BEGINS_AT = 0.5;
 const LASTS_AT = 0.25;
+/** It ends after this many intervals below that share, so that a pause in the load does not end it. */
+const CALM_INTERVALS = 3;
+/** Each new figure is a write of the pod's status. */
+const FIGURE_KEPT_MS = 60_000;
+const FIGURE_STEP = 20;
 
 interface Sample extends Pick<CgroupCounters, 'periods' | 'throttledPeriods'> {
   readonly at: number;
-  /** The latest intervals in a row in which it was throttled. */
+  /** The latest intervals in a row that speak against its state. */
   readonly intervals: number;
-  /** Set while it counts as throttled: the percentage of its periods. */
-  readonly percent?: number;
+  /** Set while it counts as throttled: the percentage of its periods, and when that was measured. */
+  readonly figure?: { readonly percent: number; readonly at: number };
 }
 
 export class ThrottlingMonitor {
@@ -67,8 +72,8 @@ export class ThrottlingMonitor {
         if (!counters) continue;
         const sample = nextSample(this.samples.get(id), counters, at);
         samples.set(id, sample);
-        if (sample.percent)
-          message ??= `container ${name}: it is throttled in ${sample.percent}% of its periods`;
+        if (sample.figure)
+          message ??= `container ${name}: it is throttled in ${sample.figure.percent}% of its periods`;
       }
       if (message === worker.throttling) continue;
       worker.throttling = message;
@@ -95,11 +100,14 @@ function nextSample(
   const throttled = throttledPeriods - last.throttledPeriods;
   // The kernel counts no period while a container is idle, so its own ratio is also high for one short burst.
   const elapsed = ((at - last.at) * 1_000) / CPU_PERIOD_MICROS;
-  if (throttled <= elapsed * (last.percent ? LASTS_AT : BEGINS_AT)) return { ...counts, intervals: 0 };
-  const intervals = last.intervals + 1;
-  if (intervals < INTERVALS) return { ...counts, intervals };
+  const { figure } = last;
+  const isThrottled = throttled > elapsed * (figure ? LASTS_AT : BEGINS_AT);
+  const intervals = isThrottled === (figure !== undefined) ? 0 : last.intervals + 1;
+  if (!isThrottled)
+    return intervals < CALM_INTERVALS ? { ...counts, intervals, figure } : { ...counts, intervals: 0 };
+  if (!figure && intervals < INTERVALS) return { ...counts, intervals };
   const percent = Math.round((100 * throttled) / (periods - last.periods));
-  // Each new figure is a write of the pod's status.
-  const isSimilar = last.percent && Math.abs(percent - last.percent) < 20;
-  return { ...counts, intervals, percent: isSimilar ? last.percent : percent };
+  const isKept =
+    figure && (at - figure.at < FIGURE_KEPT_MS || Math.abs(percent - figure.percent) < FIGURE_STEP);
+  return { ...counts, intervals: 0, figure: isKept ? figure : { percent, at } };
 }

@@ -29,10 +29,19 @@ async function percentages(intervals: [periods: number, throttled: number][], cp
 const busy = (...throttled: number[]) => throttled.map((count): [number, number] => [100, count]);
 
 test('it begins after two intervals, keeps a similar figure, and ends with the load', async () => {
-  expect(await percentages(busy(97, 97, 90, 40, 10), '100m')).toMatchObject({
-    seen: [0, 97, 97, 40, 0],
+  expect(await percentages(busy(97, 97, 90, 90, 90, 90, 90, 90, 40, 10, 10, 10), '100m')).toMatchObject({
+    seen: [0, 97, 97, 97, 97, 97, 97, 97, 40, 40, 40, 0],
     writes: 3,
   });
+});
+
+test.each([
+  ['pauses', [97, 97, 0]],
+  ['rises and falls', [97, 60, 97, 30]],
+])('a load that %s keeps the condition, with at most one write a minute', async (_, cycle) => {
+  const { seen, writes } = await percentages(busy(...Array(12).fill(cycle).flat()), '100m');
+  expect(seen.slice(1)).not.toContain(0);
+  expect(writes).toBeLessThanOrEqual(seen.length / 6);
 });
 
 test('a busy start and short bursts do not count', async () => {
