@@ -4,6 +4,7 @@ import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { State } from '../machines/index.ts';
 import type { PodContext } from './context.ts';
+import { NODE_CONDITIONS } from './readiness-gates.ts';
 import type { Condition, ReportedStatus } from './reported-status.ts';
 import { GATED_MESSAGE, schedulingHoldReason } from './scheduling-hold.ts';
 
@@ -20,7 +21,11 @@ export function podStatus(state: State<PodContext>): Record<string, unknown> {
     .filter(({ type }) => type !== 'PodScheduled' && type !== disruption?.type)
     .map((condition) => (condition.type === 'Ready' && ready ? ready : condition));
   const own = [scheduled, disruption].filter((condition) => condition !== undefined);
-  const conditions = [...others, ...own, ...clientConditions.filter(({ type }) => type !== scheduled?.type)];
+  // A host that does not know one of the node's conditions stores it as a client's, if a client writes it back.
+  const external = clientConditions.filter(({ type }) =>
+    type === 'PodScheduled' ? !scheduled : !NODE_CONDITIONS.includes(type),
+  );
+  const conditions = [...others, ...own, ...external];
   const { nominated: nominatedNodeName } = context;
   const status: Record<string, unknown> = Object.assign({}, reported);
   if (nominatedNodeName !== undefined && context.scheduledAt === undefined)

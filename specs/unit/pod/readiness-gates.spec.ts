@@ -1,4 +1,5 @@
 // Readiness gates: conditions that clients write to a pod's status, and their effect on its readiness.
+import { podStatus } from '../../../actors/pod/status.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 import { POD_KINDS } from '../../support/kind-sets.ts';
@@ -110,4 +111,14 @@ test('an empty status patch changes nothing', async () => {
   const wrong = client.patch('pods', 'default/web', {}, { subresource: 'scale' as 'status' });
   await expect(world.clock.until(wrong)).rejects.toMatchObject({ code: 'UNSUPPORTED' });
   expect(await now()).toEqual(before);
+});
+
+test("a condition of the node that a host of 0.11 has stored as a client's is shown only as the node reports it", () => {
+  const throttled = { type: 'troupe.dev/throttled', status: 'True' };
+  const typesWith = (conditions: object[]) => {
+    const clientConditions = [throttled, { type: GATE, status: 'True' }];
+    const context = { object: podNamed('web'), reported: { conditions }, clientConditions };
+    return (podStatus({ context } as never).conditions as any[]).map(({ type }) => type);
+  };
+  expect([typesWith([throttled]), typesWith([])]).toEqual([[throttled.type, GATE], [GATE]]);
 });
