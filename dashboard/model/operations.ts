@@ -25,11 +25,16 @@ export function operationOutcome(operation: OperationRow, report: FailureReport)
   if (report.atMs < endMs + ROUNDING_MS) return { tone: 'action', title: 'Retried' };
   const ofKind = report.failures.filter((one) => one.kind === kind);
   const actorsOf = (all: typeof ofKind) => all.reduce((sum, { actors }) => sum + actors, 0);
-  const same = actorsOf(ofKind.filter((one) => one.cause === cause));
-  const other = actorsOf(
-    ofKind.filter((one) => one.cause !== cause && Date.parse(one.lastSeen ?? '') >= startMs),
-  );
+  const recent = ofKind.filter((one) => Date.parse(one.lastSeen ?? '') >= startMs);
   const have = (count: number) => `${counted(count, 'actor')} ${count === 1 ? 'has' : 'have'}`;
+  if (cause === undefined && recent.length > 0)
+    return {
+      tone: 'bad',
+      title: 'Failed again',
+      detail: `${have(actorsOf(recent))} work that has failed since.`,
+    };
+  const same = actorsOf(ofKind.filter((one) => one.cause === cause));
+  const other = actorsOf(recent.filter((one) => one.cause !== cause));
   const detail = [
     same > 0 && `${have(same)} this cause now.`,
     other > 0 && `Since the retry, work has failed with another cause, which ${have(other)}.`,

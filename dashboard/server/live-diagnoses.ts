@@ -32,15 +32,16 @@ export class LiveDiagnoses {
   }
 
   /**
-   * Returns the item to show until the next `refresh`. Only that can end a problem, or find one of a built-in object,
-   * whose relatives may explain it.
+   * Returns the item to show until the next `refresh`. Only that can end a problem that a relative has caused, or find
+   * or end one of a built-in object, whose relatives may explain it.
    */
   set(item: Item, object: KubeObject): Item {
     const before = this.#entries.get(item.key);
     const own = withOwnDiagnosis(item, object, this.#now());
     const isBuiltIn = BUILT_IN.of(object) !== undefined;
     let shown = own;
-    if (before && isBuiltIn && (before.shown.cause || before.ownHealth === own.health)) {
+    const isSame = before?.ownHealth === own.health;
+    if (before && (isBuiltIn ? isSame || before.shown.cause : isSame && !own.cause)) {
       const { health, reason, cause, rootReason } = before.shown;
       shown = { ...item, health, reason, cause, rootReason };
     } else if (isBuiltIn && own.cause) shown = { ...item, health: 'warn', reason: own.reason };

@@ -16,6 +16,8 @@ export interface ClusterObjects {
 /** For this long, what is usual while a pod starts is no failure. */
 export const START_MS = 30_000;
 
+export const EVENT_KEPT_MS = 3_600_000;
+
 /** The milliseconds since a timestamp. NaN if either time is unknown. */
 export function ageOf(
   time: string | undefined,
@@ -97,12 +99,15 @@ export function childrenOf(
 export const eventsNear = ({ metadata }: KubeObject, objects: ClusterObjects) =>
   objects.list('Event', metadata.namespace ?? 'default') as readonly Event[] | undefined;
 
+/** Many objects can share one group of Events. */
+const newestEvents = new WeakMap<readonly Event[], Event>();
+
 export function newestOf(events: readonly Event[]): Event | undefined {
+  if (events.length === 0) return undefined;
   const seenAt = (event: Event) => Date.parse(lastSeen(event) ?? '') || 0;
-  return events.reduce<Event | undefined>(
-    (newest, one) => (newest && seenAt(newest) > seenAt(one) ? newest : one),
-    undefined,
-  );
+  const newest = newestEvents.get(events) ?? events.reduce((a, b) => (seenAt(a) > seenAt(b) ? a : b));
+  newestEvents.set(events, newest);
+  return newest;
 }
 
 /** The reasons of the Normal Events that the rules read. They also read Warnings. */

@@ -38,10 +38,10 @@ export function currentExit(pod: Pod, { state, lastState }: ContainerStatus) {
 }
 
 /** A run of this length also resets the back-off. */
-const STABLE_MS = 600_000;
+export const STABLE_MS = 600_000;
 const MIN_PROOF_MS = 60_000;
 
-const runMs = ({ startedAt = '', finishedAt = '' }: Exit) =>
+export const runMs = ({ startedAt = '', finishedAt = '' }: Exit) =>
   Date.parse(finishedAt) - Date.parse(startedAt) || 0;
 
 /** How long the next run must last to show that the cause of this exit is gone. */

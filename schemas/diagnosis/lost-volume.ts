@@ -3,7 +3,13 @@ import type { Event } from '../event.ts';
 import type { Node } from '../node.ts';
 import type { Pod } from '../pod/kind.ts';
 import type { VolumeClaim } from '../volume/claim.ts';
-import { homeOf, isLocalPathVolume, RELEASED_FOR_RESTORE } from '../volume/local-path.ts';
+import {
+  homeOf,
+  hostnameOfNode,
+  hostnameOfVolume,
+  isLocalPathVolume,
+  RELEASED_FOR_RESTORE,
+} from '../volume/local-path.ts';
 import type { PersistentVolume } from '../volume/persistent-volume.ts';
 import {
   type ClusterObjects,
@@ -17,13 +23,16 @@ import {
   newestOf,
 } from './cause.ts';
 
+const withHostname = indexedBy<Node>((node) => [hostnameOfNode(node)]);
+const withUid = indexedBy<Pod>(({ metadata }) => [metadata.uid]);
+
 export function lostVolume(claim: VolumeClaim, objects: ClusterObjects): Finding | undefined {
   const { volumeName } = claim.spec ?? {};
   if (!volumeName || claim.metadata.ownerReferences?.some(({ kind }) => kind === 'Pod')) return undefined;
   const volume: PersistentVolume | undefined = lookUp('PersistentVolume', '', volumeName, objects).object;
   if (!volume || !isLocalPathVolume(volume)) return undefined;
   const nodes: readonly Node[] | undefined = objects.list('Node', '');
-  const home = nodes && homeOf(volume, nodes);
+  const home = nodes && homeOf(volume, withHostname(nodes, hostnameOfVolume(volume)));
   if (!home) return undefined;
   const command = `"troupe volume restore --node ${home.name}"`;
   if (volume.spec?.claimRef?.uid === RELEASED_FOR_RESTORE)
@@ -42,6 +51,6 @@ const withMissingPath = indexedBy<Event>(
 /** A new computer with the old one's node name is ready, but cannot mount the volume. */
 function isPathMissing(claim: VolumeClaim, { spec }: PersistentVolume, objects: ClusterObjects): boolean {
   const event = newestOf(withMissingPath(eventsNear(claim, objects), spec?.local?.path));
-  const pods = (event && neighbors<Pod>(claim, 'Pod', objects)) ?? [];
-  return pods.some((pod) => pod.metadata.uid === event?.involvedObject?.uid && !conditionOf(pod, 'Ready'));
+  const pods = event ? withUid(neighbors<Pod>(claim, 'Pod', objects), event.involvedObject?.uid) : [];
+  return pods.some((pod) => !conditionOf(pod, 'Ready'));
 }

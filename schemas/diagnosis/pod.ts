@@ -88,7 +88,9 @@ function schedulingProblem(pod: Pod, objects: ClusterObjects): Finding {
   }
   const claims = claimsOf(pod, objects);
   const preempted = newestOf(
-    [name, generateName].flatMap((term) => (term ? preemptionsOf(eventsNear(pod, objects), term) : [])),
+    [name, generateName].flatMap(
+      (term) => (term && newestOf(preemptionsOf(eventsNear(pod, objects), term))) || [],
+    ),
   );
   if (!preempted) {
     const { message = '' } = condition;

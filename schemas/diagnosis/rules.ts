@@ -1,7 +1,6 @@
-// What is wrong with an object of each kind other than Pod, and which objects may have caused it. Pure.
+// What is wrong with an object of each kind, and which objects may have caused it. Pure.
 
 import { stuckConditionOf } from '../custom/stuck.ts';
-import { nameHint } from '../k3s-hints.ts';
 import type { Kinds } from '../kind-types.ts';
 import { BUILT_IN } from '../kinds.ts';
 import { DNS_UNAVAILABLE, HEARTBEAT_LATE, POD_NETWORK_UNAVAILABLE, SHARES_UNAVAILABLE } from '../node.ts';
@@ -24,8 +23,8 @@ import {
   type Rule,
   waiting,
 } from './cause.ts';
-import { lastingFailedJob, lastingFailedPod } from './jobs.ts';
-import { lostVolume } from './lost-volume.ts';
+import { claimRule, volumeRule } from './claims.ts';
+import { lastingEvictedPod, lastingFailedJob, lastingFailedPod } from './failed-runs.ts';
 import { podRule } from './pod.ts';
 import type { Peer } from './policies.ts';
 import {
@@ -65,10 +64,21 @@ interface Counts {
   readonly updated?: number;
 }
 
+/** A ReplicaSet that has been scaled to zero, as by a rollout, replaces no more pods. */
+function evictionLoop(object: KubeObject, objects: ClusterObjects): Pod | undefined {
+  const sets = object.kind === 'Deployment' ? childrenOf(object, ['ReplicaSet'], objects) : [object];
+  return sets
+    .filter(({ spec }) => spec?.replicas)
+    .map((set) => lastingEvictedPod(childrenOf(set, ['Pod'], objects) as Pod[], objects))
+    .find(Boolean);
+}
+
 function workload(object: KubeObject, counts: Counts, objects: ClusterObjects): Finding | undefined {
   const { desired = 0, ready = 0, updated = desired } = counts;
   const isSurging =
     object.kind === 'Deployment' && !object.spec?.paused && Number(object.status?.replicas) > desired;
+  const evicted = evictionLoop(object, objects);
+  if (evicted) return waiting('PodsEvicted', 'its pods are evicted one after another', [evicted]);
   if (ready >= desired && updated >= desired && !isSurging)
     return workProblem(object, objects) ?? scalingProblem(object, objects);
   const all = childrenOf(object, [object.kind === 'Deployment' ? 'ReplicaSet' : 'Pod'], objects);
@@ -129,7 +139,7 @@ const job: Rule<Kinds['jobs']> = (object, objects) => {
   if (object.status?.ready) {
     const retried = lastingFailedPod(suspects as Pod[], objects);
     return retried
-      ? waiting('Retrying', 'it runs again after a failure', [retried])
+      ? waiting('Retrying', 'it goes on after the failure of a pod', [retried])
       : workProblem(object, objects);
   }
   const refused = !object.status?.active && refusedCreation(object, objects);
@@ -278,24 +288,6 @@ const ingress: Rule<Kinds['ingresses']> = (object, objects) => {
   return undefined;
 };
 
-const claim: Rule<Kinds['persistentvolumeclaims']> = (object, objects) => {
-  const [phase, name] = [object.status?.phase, object.spec?.storageClassName];
-  const lost = phase === 'Pending' ? undefined : lostVolume(object, objects);
-  if (lost || phase === 'Bound') return lost;
-  if (phase === 'Lost') return failure('ClaimLost', 'its volume no longer exists');
-  if (name && lookUp('StorageClass', '', name, objects).isMissing)
-    return failure(
-      'StorageClassNotFound',
-      `StorageClass "${name}" does not exist${nameHint('StorageClass', name)}`,
-      'spec.storageClassName',
-    );
-  const event = eventAbout(object, ['ProvisioningFailed', 'FailedBinding', 'VolumeMismatch'], objects);
-  return event ? failure(event.reason!, event.message) : waiting('Pending', 'it is not bound yet');
-};
-
-const volume: Rule<Kinds['persistentvolumes']> = ({ status }) =>
-  status?.phase === 'Failed' ? failure('VolumeFailed', status.message) : undefined;
-
 const snapshot: Rule<Kinds['volumesnapshots']> = ({ status }) => {
   if (status?.error) return failure('SnapshotFailed', status.error.message);
   return status?.readyToUse ? undefined : waiting('NotReady', 'it is not ready to use yet');
@@ -387,8 +379,8 @@ const RULES: Readonly<Record<string, Rule<never>>> = {
   CronJob: cronJob,
   Service: service,
   Ingress: ingress,
-  PersistentVolumeClaim: claim,
-  PersistentVolume: volume,
+  PersistentVolumeClaim: claimRule,
+  PersistentVolume: volumeRule,
   VolumeSnapshot: snapshot,
   VolumeSnapshotClass: snapshotClass,
   Node: node,

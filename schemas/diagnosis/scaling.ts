@@ -21,12 +21,15 @@ import {
 /** A metric that is missing only until pods are ready and measured, or until nodes and pods reply. */
 const NOT_MEASURED_YET = /did not receive metrics|no pods returned|did not report/;
 
+const withStreamName = indexedBy<NatsStream>(({ metadata, spec }) => [spec?.name ?? metadata.name]);
+
 export const jetStreamRule: Rule<KubeObject> = (object, objects) => {
   const { reason, message = '' } = conditionOf(object, 'Ready', 'False') ?? {};
   if (reason === 'Unavailable') return waiting(reason, message);
   if (reason === 'StreamNotFound' && object.kind === 'NatsConsumer') {
-    const suspects = neighbors<NatsStream>(object, 'NatsStream', objects)?.filter(
-      ({ metadata, spec }) => (spec?.name ?? metadata.name) === object.spec?.stream_name,
+    const suspects = withStreamName(
+      neighbors<NatsStream>(object, 'NatsStream', objects),
+      object.spec?.stream_name,
     );
     return { ...failure(reason, message, 'spec.stream_name'), suspects };
   }

@@ -1,7 +1,6 @@
 // What is wrong with a pod's work in NATS, by the counters of its node's proxy. Pure.
 import { declaredGrant, GRANT_ANNOTATIONS, isExempt, type NatsGrant } from '../access/nats-grant.ts';
 import { humanDuration } from '../columns/age.ts';
-import type { NatsStream } from '../jetstream/kinds.ts';
 import type { KubeObject } from '../object.ts';
 import type { Pod } from '../pod/kind.ts';
 import { isStoreStream, isSubscribed } from '../pod/subscribed-gate.ts';
@@ -12,7 +11,6 @@ import {
   type SubscriptionTraffic,
   type TrafficRefusal,
 } from '../protocols/nats-traffic.ts';
-import { subjectsOverlap } from '../subject-overlap.ts';
 import type { PodMetrics } from '../usage.ts';
 import {
   type ClusterObjects,
@@ -24,6 +22,7 @@ import {
   type Problem,
 } from './cause.ts';
 import { ANY_JETSTREAM, allows, neededGrant } from './missing-grant.ts';
+import { isStored } from './stored-subjects.ts';
 
 /** The kind whose list has the traffic of pods. */
 export const TRAFFIC_KIND = 'PodMetrics';
@@ -214,14 +213,6 @@ function silentService(
 function requestsFailing(subject: string, failed: number, ended: number, how: string): Problem {
   const text = `${failed} of ${ended} requests on ${quoted(subject)} got ${how} in the last minute`;
   return failure('RequestsFailing', text);
-}
-
-/** Subjects belong to no namespace, so a stream in any of them can store one. */
-function isStored(subject: string, { metadata }: Pod, objects: ClusterObjects): boolean {
-  const others = objects.list('Namespace', '')?.map((one) => one.metadata.name) ?? [];
-  return [metadata.namespace ?? '', ...others]
-    .flatMap((namespace) => (objects.list('NatsStream', namespace) ?? []) as readonly NatsStream[])
-    .some(({ spec }) => spec?.subjects?.some((one) => subjectsOverlap(one, subject)));
 }
 
 function failingWorker(traffic: ConsumerTraffic, now: number): Problem | undefined {

@@ -3,7 +3,7 @@ import { BUILT_IN } from '../kinds.ts';
 import type { KubeObject } from '../object.ts';
 import { type Cause, type ClusterObjects, conditionOf, lookUp } from './cause.ts';
 import { diagnose, isFailure } from './diagnose.ts';
-import { hasRunWellSince } from './jobs.ts';
+import { hasRunWellSince } from './failed-runs.ts';
 
 export interface Verdict {
   /** `waiting`: it may only need time. `past`: a pod or a Job has failed, and its owner has recovered since. */

@@ -9,10 +9,15 @@ import type { KubeObject } from '../object.ts';
 import { RESIZE_IN_PROGRESS, RESIZE_PENDING } from '../pod/resize.ts';
 import { ADDRESS_MOVED } from '../service/address-moves.ts';
 import type { Service } from '../service/kind.ts';
-import { type Cause, type ClusterObjects, conditionOf, eventsNear, indexedBy } from './cause.ts';
+import {
+  type Cause,
+  type ClusterObjects,
+  conditionOf,
+  EVENT_KEPT_MS,
+  eventsNear,
+  indexedBy,
+} from './cause.ts';
 
-/** As long as an Event is kept. */
-const CURRENT_MS = 3_600_000;
 const MAX_WARNINGS = 5;
 
 const POD_WRITES = ['FailedCreate', 'FailedDelete'];
@@ -97,7 +102,7 @@ export function currentWarnings(object: KubeObject, events: readonly Event[], no
     else if (type === 'Normal' && !REPORTED_BY_AGENT.includes(builtInKind)) recovered.add(source);
     if (type !== 'Warning' || skipped.has(reason) || recovered.has(source)) continue;
     const seenAt = lastSeen(event);
-    if (nowMs - Date.parse(seenAt ?? '') > CURRENT_MS) break;
+    if (nowMs - Date.parse(seenAt ?? '') > EVENT_KEPT_MS) break;
     skipped.add(reason);
     const text = `${message} (last seen ${ageOf(seenAt, nowMs)} ago)`;
     warnings.push({ kind, ...(namespace && { namespace }), name, reason, message: text });

@@ -31,12 +31,20 @@ export interface VolumeHome {
   readonly loss: string | undefined;
 }
 
+export function hostnameOfNode({ metadata }: Node): string {
+  return metadata.labels?.[HOSTNAME] ?? metadata.name;
+}
+
+export function hostnameOfVolume({ spec }: PersistentVolume): string | undefined {
+  const [term] = spec?.nodeAffinity?.required?.nodeSelectorTerms ?? [];
+  return term?.matchExpressions?.find(({ key }) => key === HOSTNAME)?.values?.[0];
+}
+
 /** The node that has the volume's data. Undefined for a volume of another provisioner. */
 export function homeOf(volume: PersistentVolume, nodes: readonly Node[]): VolumeHome | undefined {
-  const [term] = volume.spec?.nodeAffinity?.required?.nodeSelectorTerms ?? [];
-  const hostname = term?.matchExpressions?.find(({ key }) => key === HOSTNAME)?.values?.[0];
+  const hostname = hostnameOfVolume(volume);
   if (!isLocalPathVolume(volume) || hostname === undefined) return undefined;
-  const node = nodes.find(({ metadata }) => (metadata.labels?.[HOSTNAME] ?? metadata.name) === hostname);
+  const node = nodes.find((one) => hostnameOfNode(one) === hostname);
   if (!node) return { name: hostname, node, loss: 'no longer exists' };
   const isReady = isConditionTrue(node.status?.conditions, 'Ready');
   return { name: node.metadata.name, node, loss: isReady ? undefined : 'is not ready' };

@@ -2,6 +2,7 @@
 import { withDiagnosis } from '../../../dashboard/model/diagnosis.ts';
 import { applicationOf } from '../../../lab/check/application.ts';
 import { diagnose, indexObjects } from '../../../schemas/diagnosis/diagnose.ts';
+import { LOCAL_PATH, PROVISIONED_BY } from '../../../schemas/volume/local-path.ts';
 
 const range = (count: number) => [...Array(count).keys()];
 
@@ -120,6 +121,82 @@ test('the health of every object on the map', () => {
         expect(causes.filter((one) => one === cause).length).toBeGreaterThanOrEqual(count);
     });
   expect(reads(100)).toBeLessThan(1.2 * reads(10));
+});
+
+const named = (apiVersion: string, kind: string, name: string, rest: object, more = {}) => ({
+  apiVersion,
+  kind,
+  metadata: { namespace: 'default', name, uid: `${kind} ${name}`, ...more },
+  ...rest,
+});
+const holding = (type: string, status: string, reason?: string) => ({
+  status: { conditions: [{ type, status, reason }] },
+});
+const podOf = (name: string, status: object, more = {}) =>
+  named('v1', 'Pod', name, { spec: { containers: [{ name: 'main' }] }, ...status }, more);
+const streamOf = (name: string) =>
+  named('jetstream.troupe.dev/v1', 'NatsStream', name, { spec: { subjects: [`shop.${name}.>`] } });
+
+/** By root cause, a group of objects of which the first has it. */
+const GROUPS: Record<string, (name: string) => any[]> = {
+  VolumeLost(name) {
+    const matchExpressions = [{ key: 'kubernetes.io/hostname', values: [name] }];
+    const nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions }] } };
+    const volume = { spec: { local: { path: `/${name}` }, nodeAffinity } };
+    const annotations = { [PROVISIONED_BY]: LOCAL_PATH };
+    const event = { message: `path "/${name}" does not exist`, involvedObject: { uid: `Pod ${name}` } };
+    return [
+      named('v1', 'PersistentVolumeClaim', name, { spec: { volumeName: name }, status: { phase: 'Bound' } }),
+      named('v1', 'PersistentVolume', name, volume, { namespace: undefined, annotations }),
+      named('v1', 'Node', name, holding('Ready', 'True'), { namespace: undefined }),
+      podOf(name, {}),
+      named('v1', 'Event', name, event),
+    ];
+  },
+  StreamNotFound(name) {
+    const consumer = { spec: { stream_name: 'none' }, ...holding('Ready', 'False', 'StreamNotFound') };
+    return [named('jetstream.troupe.dev/v1', 'NatsConsumer', name, consumer), streamOf(name)];
+  },
+  RequestsFailing(name) {
+    const counts = { replies: 0, errors: 0, unanswered: 9 };
+    const silent = { subject: `shop.get.${name}`, queue: 'q', ...counts, unansweredInRow: 9, recent: counts };
+    const nats = { subscriptions: [silent], consumers: [], refusals: [] };
+    return [
+      podOf(name, holding('Ready', 'True')),
+      named('metrics.k8s.io/v1beta1', 'PodMetrics', name, { nats }),
+      named('v1', 'Namespace', /^(a|s0x)$/.test(name) ? 'default' : name, {}, { namespace: undefined }),
+      streamOf(name),
+    ];
+  },
+  Preempted: (name) => [
+    podOf(`web-${name}`, holding('PodScheduled', 'False', 'Unschedulable'), { generateName: 'web-' }),
+    named('v1', 'Event', name, { reason: 'Preempted', involvedObject: { name: `web-old${name}` } }),
+  ],
+};
+
+test.each(Object.keys(GROUPS))('many objects with the cause %s', (reason) => {
+  const reads = (count: number) =>
+    readsOfEach(
+      range(count).flatMap((index) => GROUPS[reason]!(`s${index}x`)),
+      (all) => {
+        const objects = indexObjects(all);
+        const first = all.filter((_, index) => index % (all.length / count) === 0);
+        expect(first.map((one) => diagnose(one, objects).at(-1)?.reason)).toEqual(Array(count).fill(reason));
+      },
+    );
+  expect(reads(100)).toBeLessThan(1.2 * reads(10));
+});
+
+test.each([
+  ['shop.a.new', false],
+  ['shop.*.new', false],
+  ['>', false],
+  ['shop.a', true],
+  ['shop.b.new', true],
+])('a silent subscriber of %s, beside a stream of shop.a.>, fails: %s', (subject, fails) => {
+  const all = GROUPS.RequestsFailing!('a');
+  all[1].nats.subscriptions[0].subject = subject;
+  expect(diagnose(all[0], indexObjects(all))).toHaveLength(fails ? 1 : 0);
 });
 
 test('the workloads of an application that `sim check` reads', () => {

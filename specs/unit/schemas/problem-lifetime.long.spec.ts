@@ -131,6 +131,28 @@ test('a failed pod of a Job lasts while the next one tries, and not after that h
   expect(await app.problemsAfter(60)).toEqual([]);
 });
 
+test('a Job whose pods keep failing beside one that runs is a problem, also between the attempts', async () => {
+  let started = 0;
+  const run = () => (started++ === 0 ? {} : { exitAfterMs: 5_000, exitCode: 1 });
+  const spec = { parallelism: 2, completions: 2, template: template({}, { restartPolicy: 'Never' }) };
+  await using app = await story(run, [object('batch/v1', 'Job', 'web', spec)]);
+  for (const seconds of [10, 20, 40, 40, 40])
+    expect(await app.problemsAfter(seconds)).toContain('Job ContainerExited');
+});
+
+test('a Deployment whose pods are evicted again and again is a problem until one stays', async () => {
+  let writableBytes = 2 ** 21;
+  const resources = { limits: { 'ephemeral-storage': '1Mi' } };
+  await using app = await story(
+    () => ({ writableBytes, ignoresTerm: true }),
+    [workload('Deployment', { resources })],
+  );
+  expect(await app.problemsAfter(45)).toContain('Deployment Evicted');
+  writableBytes = 0;
+  expect(await app.problemsAfter(25)).toContain('Deployment Evicted');
+  expect(await app.problemsAfter(90)).toEqual([]);
+});
+
 test('a StatefulSet that waits for its claim and its probe is never red as it starts', async () => {
   let exitCode = 1;
   const volumeClaimTemplates = [{ metadata: { name: 'data' }, spec: { ...claim, storageClassName: 'slow' } }];
@@ -161,11 +183,12 @@ test('a StatefulSet that waits for its claim and its probe is never red as it st
   expect([...app.page.everBad]).toEqual([]);
 });
 
-test('a claim that no volume fits is a problem', async () => {
+test('a claim that no volume fits is a problem, also once its first Event has expired', async () => {
   await using app = await story({}, [
     object('v1', 'PersistentVolumeClaim', 'data', { ...claim, storageClassName: '' }),
   ]);
-  expect(await app.problemsAfter(5)).toEqual(['PersistentVolumeClaim FailedBinding']);
+  for (const seconds of [5, 4_000, 4_000])
+    expect(await app.problemsAfter(seconds)).toEqual(['PersistentVolumeClaim FailedBinding']);
 });
 
 test('a Warning is amber until its source reports a success', async () => {
