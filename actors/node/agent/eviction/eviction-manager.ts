@@ -167,7 +167,9 @@ export class EvictionManager {
     if (worker.state.context.graceSeconds !== undefined) worker.stop(EVICTION_GRACE_SECONDS);
     else evict(worker, evictionMessage(victim, shortage), true);
     await this.waitUntil(() => worker.isReleased || worker.isGone);
-    if (shortage.pressure === 'DiskPressure') await this.awaitReclaim(shortage);
+    if (shortage.pressure !== 'DiskPressure') return;
+    await node.keptLogs.removeAll();
+    await this.awaitReclaim(shortage);
   }
 
   private measure({ pressure }: Shortage, workers: readonly PodWorker[]): Promise<PodConsumption[]> {

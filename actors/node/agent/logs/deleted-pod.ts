@@ -1,4 +1,4 @@
-// Describes a pod that is being deleted, for the record of its kept logs.
+// Describes a pod that is being deleted or evicted, for the record of its kept logs.
 import { containerNamesOf } from '../../../../client/inputs.ts';
 import type { KeptContainer, KeptRun } from '../../../../schemas/protocols/kept-logs.ts';
 import type { Files } from '../../ports/computer.ts';
@@ -7,13 +7,19 @@ import type { PodScope } from '../pod/scope.ts';
 import type { KeptRecord } from './kept-record.ts';
 import { attemptOfLogFile, listLogParts, partPath } from './log-parts.ts';
 
-/** Undefined if the pod is not deleted, if none of its containers has run, or if no host has sent its origin. */
+export function isPodDeleted({ checkpoint, isUnassigned }: PodScope): boolean {
+  return checkpoint.graceSeconds !== undefined || isUnassigned;
+}
+
+/** Undefined if none of its containers has run, if its logs are removed, or if no host has sent its origin. */
 export async function recordOf(worker: PodScope): Promise<KeptRecord | undefined> {
   const { files, node, clock } = worker.node;
   const now = clock.now();
   const { pod, uid, checkpoint } = worker;
   const { origin, graceSeconds, stopBy } = checkpoint;
-  if (!origin || (graceSeconds === undefined && !worker.isUnassigned)) return undefined;
+  if (!origin) return undefined;
+  const mayBeRemoved = worker.hasRemovedContainers || checkpoint.removedRuns;
+  if (mayBeRemoved && (await files.list(logFolderOf(pod))).length === 0) return undefined;
   const stoppedAt = (stopBy ?? now) - (graceSeconds ?? 0) * 1_000;
   const { initContainers = [], containers: regular, ephemeralContainers = [] } = pod.spec!;
   const containers: KeptContainer[] = [];

@@ -1,5 +1,5 @@
-// Keeps the logs of this node's deleted pods, until they expire, exceed the budget, the disk is short or their
-// namespace is deleted. A deletion waits only for a rename, and never fails because its logs cannot be kept.
+// Keeps the logs of this node's deleted and evicted pods, until they expire, exceed the budget, the disk is short or
+// their namespace is deleted. A deletion waits only for a rename, and never fails because its logs cannot be kept.
 //
 // The record is written before the folder is moved, and removed after it. So a crash leaves no logs without an owner.
 import { backgroundOf } from '../../../../messaging/background-clock.ts';
@@ -29,13 +29,15 @@ import {
 } from './kept-record.ts';
 
 interface Entry {
-  readonly record: KeptRecord;
+  record: KeptRecord;
   /** 0 until it is measured. */
   bytes: number;
   isTrimmed?: boolean;
   /** Settles when the folder has been moved. */
   readonly moved?: Promise<void>;
 }
+
+type Describe = () => Promise<KeptRecord | undefined>;
 
 export interface KeptLogsOptions {
   readonly files: Files;
@@ -54,6 +56,8 @@ export class KeptLogs {
   private readonly entries = new Map<string, Entry>();
   /** The records of the pods that are being removed, by UID. Their logs are still in the pod's own folder. */
   private readonly pending = new Map<string, Promise<KeptRecord | undefined>>();
+  /** By UID: settles when the logs of a pod that is being evicted are here. */
+  private readonly evictions = new Map<string, Promise<unknown>>();
   private readonly serialize = serialQueue();
   private loaded: Promise<void> = Promise.resolve();
 
@@ -73,11 +77,22 @@ export class KeptLogs {
   }
 
   /** The first half of {@link keep}, which can run while the pod's sandbox is removed. */
-  prepare(uid: string, describe: () => Promise<KeptRecord | undefined>): void {
-    this.pending.set(uid, this.writeRecord(uid, describe));
+  prepare(uid: string, describe: Describe): void {
+    const evicted = this.evictions.get(uid) ?? Promise.resolve();
+    const record = evicted.then(() => this.writeRecord(uid, describe));
+    this.pending.set(uid, record);
   }
 
-  private async writeRecord(uid: string, describe: () => Promise<KeptRecord | undefined>) {
+  /** They are read as the logs of a pod that exists, and are listed only after {@link keep}. */
+  async keepEvicted(uid: string, folder: string, describe: Describe): Promise<void> {
+    const moved = this.writeRecord(uid, () => describe().then((one) => one && { ...one, podExists: true }))
+      .then((record) => this.move(uid, folder, record))
+      .finally(() => this.evictions.delete(uid));
+    this.evictions.set(uid, Promise.allSettled([moved]));
+    await moved;
+  }
+
+  private async writeRecord(uid: string, describe: Describe) {
     await this.loaded;
     try {
       // An earlier agent or attempt has kept the logs.
@@ -93,9 +108,22 @@ export class KeptLogs {
 
   /** Moves the folder of a pod's logs here, or removes it if there is no record. */
   async keep(uid: string, folder: string): Promise<void> {
-    const { files } = this.options;
+    const { files, clock } = this.options;
     const record = await this.pending.get(uid);
     this.pending.delete(uid);
+    const evicted = this.entries.get(uid);
+    if (evicted?.record.podExists && !this.hasExpired(evicted.record)) {
+      const { podExists: _, pod, ...rest } = evicted.record;
+      evicted.record = { ...rest, pod: { ...pod, deletedAt: clock.now() } };
+      void this.inTurn(async () => {
+        if (this.entries.has(uid)) await files.write(recordFileOf(uid), encode(evicted.record));
+      });
+    }
+    await this.move(uid, folder, record);
+  }
+
+  private async move(uid: string, folder: string, record: KeptRecord | undefined): Promise<void> {
+    const { files } = this.options;
     if (!record) return files.remove(folder);
     const entry = { record, bytes: 0, moved: files.rename(folder, keptFolderOf(uid)) };
     this.entries.set(uid, entry);
@@ -119,7 +147,7 @@ export class KeptLogs {
     await this.loaded;
     // A Job fails as soon as its pod has stopped, and the user asks at once.
     const records = new Set(await Promise.all(this.pending.values()));
-    for (const { record } of this.entries.values()) records.add(record);
+    for (const { record } of this.entries.values()) if (!record.podExists) records.add(record);
     const isOwner = (one: Owner) =>
       one.kind === owner?.kind && one.name === owner.name && (owner.uid ?? one.uid) === one.uid;
     const pods = [...records]

@@ -9,6 +9,8 @@ export interface KeptRecord {
   readonly namespace: string;
   readonly namespaceUid: string;
   readonly pod: KeptPod;
+  /** The pod was evicted, and is not deleted yet. Until it is, `deletedAt` is the time of the eviction. */
+  readonly podExists?: boolean;
 }
 
 /** It is outside the folder that log collectors read. */

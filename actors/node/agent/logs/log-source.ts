@@ -21,10 +21,11 @@ export interface LogSource {
 }
 
 /**
- * The container name may be empty if the pod has only one container. Errors: `BAD_REQUEST`; for the option `run`,
- * `CONFLICT` if that run has not started, and `GONE` if its log is removed.
+ * The container name may be empty if the pod has only one container. `isKept` if the node keeps the logs of this
+ * evicted pod. Errors: `BAD_REQUEST`; for the option `run`, `CONFLICT` if that run has not started, and `GONE` if its
+ * log is removed.
  */
-export function resolveLogSource(worker: PodWorker, request: LogsRequest): LogSource {
+export function resolveLogSource(worker: PodWorker, request: LogsRequest, isKept: boolean): LogSource {
   const { pod } = worker;
   const spec = pod.spec!;
   const container = request.container || (spec.containers.length === 1 ? spec.containers[0]!.name : '');
@@ -36,7 +37,7 @@ export function resolveLogSource(worker: PodWorker, request: LogsRequest): LogSo
   if (!allContainersOf(spec).some(({ name }) => name === container)) {
     throw badRequest(`container ${container} is not valid for pod ${podName}`);
   }
-  if (worker.hasRemovedContainers) {
+  if (worker.hasRemovedContainers && !isKept) {
     throw badRequest(
       `container "${container}" in pod "${podName}" is terminated, and was removed to free disk space`,
     );
@@ -63,7 +64,7 @@ export function resolveKeptSource(pod: KeptPod, request: LogsRequest): LogSource
   return { path: `${keptFolderOf(pod.uid)}/${logPathOf(container, run)}`, isLive: () => false };
 }
 
-/** Lets a slow reader continue when the pod is deleted. The folder moves only once, so the old path is tried first. */
+/** The folder moves once, when the pod is deleted or evicted, so the old path is tried first. */
 export function followingMove({ files, keptLogs }: NodeScope, { pod, uid }: PodWorker): LogFiles {
   const moved = (path: string) => keptFolderOf(uid) + path.slice(logFolderOf(pod).length);
   const read = async <T>(

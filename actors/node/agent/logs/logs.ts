@@ -61,6 +61,8 @@ export class LogStreams {
     else await reader.read(stream.signal);
     // A log that was cut short must not look complete.
     if (!worker && !keptLogs.has(request.kept!.uid)) throw notKept(request.kept!.name);
+    if (worker?.hasRemovedContainers && !keptLogs.has(worker.uid))
+      throw new TroupeError('GONE', `the log of pod "${worker.pod.metadata.name}" was removed`);
     if (request.run !== undefined && worker?.isDetached && !worker.isGone)
       throw new TroupeError('UNAVAILABLE', `node "${this.node.node}" has stopped following the log`);
   }
@@ -68,8 +70,10 @@ export class LogStreams {
   private async locate(
     request: LogsRequest,
   ): Promise<{ worker?: PodWorker; source: LogSource; files: LogFiles }> {
-    const running = (worker: PodWorker) => {
-      return { worker, source: resolveLogSource(worker, request), files: followingMove(this.node, worker) };
+    const running = async (worker: PodWorker) => {
+      const isKept = worker.hasRemovedContainers && !!(await this.node.keptLogs.find(worker.uid));
+      const source = resolveLogSource(worker, request, isKept);
+      return { worker, source, files: followingMove(this.node, worker) };
     };
     if (!request.kept) return running(findPod(this.podWorkers, request));
     const { namespaceUid, name, uid } = request.kept;

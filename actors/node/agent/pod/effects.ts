@@ -8,7 +8,7 @@ import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { Effect } from '../../../machines/index.ts';
 import type { ActionOf } from '../../../resources/index.ts';
 import { runtimeErrorKind, type SandboxConfig } from '../../ports/runtime.ts';
-import { recordOf } from '../logs/deleted-pod.ts';
+import { isPodDeleted, recordOf } from '../logs/deleted-pod.ts';
 import type { NodeScope } from '../scope.ts';
 import { timeLeftMs } from '../time-left.ts';
 import { podCgroupLimits } from './cgroup-limits.ts';
@@ -164,7 +164,8 @@ async function release(worker: PodScope, sandboxId: string | undefined): Promise
     });
   const delayMs = exponential(limits.retryInitialMs, limits.retryMaxMs);
   await retryUntilAborted({ clock, delayMs, onRetry }, worker.signal, async () => {
-    await (mustRemoveContainers ? removeDeadContainers(worker) : worker.checkpointTermination());
+    if (mustRemoveContainers) await removeDeadContainers(worker, { keepsLogs: isEvicted(worker) });
+    else await worker.checkpointTermination();
     if (sandboxId) await runtime.call((one) => one.stopPodSandbox(sandboxId));
     await worker.volumes.release();
     if (mustRemoveContainers) await saveRemovedRuns(worker);
@@ -176,7 +177,7 @@ async function release(worker: PodScope, sandboxId: string | undefined): Promise
 async function remove(worker: PodScope): Promise<PodEvent> {
   const { node, pod } = worker;
   const uid = pod.metadata.uid!;
-  node.keptLogs.prepare(uid, () => recordOf(worker));
+  node.keptLogs.prepare(uid, async () => (isPodDeleted(worker) ? recordOf(worker) : undefined));
   for (const id of worker.sandboxes) {
     await node.runtime.call((runtime) => runtime.stopPodSandbox(id));
     await node.runtime.call((runtime) => runtime.removePodSandbox(id));

@@ -64,7 +64,7 @@ export class PodWorker implements ContainerOwner, PodScope {
   private isSuspended = false;
   /** The cluster no longer assigns it to this node. It gets no Events, since its namespace may have a new owner. */
   isUnassigned = false;
-  /** The pod has terminated, and its containers and logs are removed. */
+  /** The pod has terminated, and its containers and its log folder are removed. */
   hasRemovedContainers = false;
   /** The pod has terminated, and its sandbox and volumes are released. */
   isReleased = false;
