@@ -177,3 +177,17 @@ test('refuses another value, and the annotation on the pod template', async () =
   misplaced.spec.template.metadata.annotations = { [ANNOTATION]: 'true' };
   await expect(run(cluster.create(misplaced))).rejects.toThrow('belongs in the metadata of the Deployment');
 });
+
+test.each([
+  ['no spec', undefined],
+  ['no template', { selector: deployment(1).spec.selector }],
+  ['no pod spec', { ...deployment(1).spec, template: { metadata: template().metadata } }],
+  ['an invalid name', using(variable({ secretKeyRef: { name: 'a b/*..', key: 'password' } })).spec],
+])('a workload with %s gets the same error as without the annotation', async (_what, spec) => {
+  const errorOf = (value: string | null) =>
+    run(cluster.create({ ...using({}, deployment(1), value), spec })).catch(String);
+  expect([await errorOf('true'), await errorOf(null)]).toEqual([
+    await errorOf(null),
+    expect.stringContaining('is invalid'),
+  ]);
+});
