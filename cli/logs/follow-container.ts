@@ -46,7 +46,7 @@ export class ContainerFollower {
   #failures = 0;
   /** The node no longer runs the pod, although the pod may still exist. */
   #hasLeftNode = false;
-  /** A host of 0.11 refuses the option `run`, and serves the current run without it. */
+  /** A host of 0.11 refuses the option `run`, and serves the current run without it. It serves no kept log. */
   #selectsRun = true;
 
   /** A pod that `isNew` is read from its first line. */
@@ -79,11 +79,12 @@ export class ContainerFollower {
     const { session, client, signal } = this.#following;
     const { name, uid = '' } = pod.metadata;
     const sinceTime = this.#cursor.reopen();
+    const isKept = isDeleted || this.#hasLeftNode;
     const options: LogOptions = {
       ...(sinceTime ? { sinceTime } : this.#start),
-      ...(isDeleted || this.#hasLeftNode ? { kept: { node: pod.spec!.nodeName!, uid } } : { podUid: uid }),
+      ...(isKept ? { kept: { node: pod.spec!.nodeName!, uid } } : { podUid: uid }),
       container: this.#container,
-      run: this.#selectsRun ? this.#run : undefined,
+      run: isKept || this.#selectsRun ? this.#run : undefined,
       follow: true,
       timestamps: true,
       signal,

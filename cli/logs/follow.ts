@@ -1,7 +1,8 @@
 // `troupe logs -f` of a workload or selector: watches its pods, and follows the containers of each, also of new ones.
 import type { Client } from '../../client/index.ts';
 import { combineSignals } from '../../client/signals.ts';
-import { TroupeError } from '../../schemas/errors.ts';
+import { Semaphore } from '../../messaging/semaphore.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import { UsageError } from '../errors.ts';
@@ -28,9 +29,17 @@ export function checkConcurrency(streams: number, maxRequests: number): void {
   );
 }
 
+function withNeededRules({ message, details }: TroupeError, { job }: PodSelection): TroupeError {
+  const needed = `Following all pods needs "list" and "watch" on pods${job ? ' and jobs' : ''}`;
+  const text = `${message}. ${needed}. To follow one pod, run "troupe logs -f POD".`;
+  return new TroupeError('FORBIDDEN', text, { details });
+}
+
 /** A pod that is followed. */
 class Tracked {
   readonly containers = new Set<string>();
+  /** The number of its containers that are still read. */
+  reading = 0;
   state: PodState;
   #resolveNext = () => {};
 
@@ -60,8 +69,10 @@ export class PodsFollower {
   readonly #following: Following;
   /** Aborted with the first error. */
   readonly #failed = new AbortController();
-  /** By UID, until the pod is deleted. */
+  /** By UID, until the pod is deleted and read. One that only lost a label looks deleted too, and may return. */
   readonly #pods = new Map<string, Tracked>();
+  /** For the pods that had ended when they were found, of which a Job can have thousands. */
+  readonly #endedReads: Semaphore;
   readonly #followers = new Set<Promise<void>>();
 
   constructor(session: Session, client: Client, request: FollowRequest) {
@@ -72,6 +83,7 @@ export class PodsFollower {
       session.warn(`error: ${message}`);
     };
     this.#request = request;
+    this.#endedReads = new Semaphore(request.maxRequests);
     this.#following = { session, client, options, hasPrefix: flags.prefix === true, signal, onLoss };
   }
 
@@ -86,7 +98,7 @@ export class PodsFollower {
             if (!this.hasFollowed)
               this.#fail(new TroupeError('SETUP', 'timed out waiting for the condition'));
           });
-    await this.#watch().catch(this.#fail);
+    await this.#watch().catch(this.#failWatch);
     timer?.cancel();
     for (const tracked of this.#pods.values()) tracked.advance({ ...tracked.state, isFinal: true });
     await Promise.all(this.#followers);
@@ -102,7 +114,8 @@ export class PodsFollower {
     for (const pod of pods) this.#update(pod, { isNew: false });
     const finished = new AbortController();
     const { signal, release } = combineSignals(this.#following.signal, finished.signal);
-    if (selection.job) this.#untilFinished(selection.job, signal).then(() => finished.abort(), this.#fail);
+    if (selection.job)
+      this.#untilFinished(selection.job, signal).then(() => finished.abort(), this.#failWatch);
     try {
       for await (const { type, object } of client.watch('pods', {
         ...selection.criteria,
@@ -144,27 +157,38 @@ export class PodsFollower {
     const state = { pod, isDeleted, isFinal: isDeleted || isTerminalPhase(pod.status?.phase) };
     const tracked = known ?? new Tracked(state);
     known?.advance(state);
-    if (isDeleted) this.#pods.delete(uid);
-    else this.#pods.set(uid, tracked);
+    this.#pods.set(uid, tracked);
     if (!known) session.warn(`Following pod/${pod.metadata.name}`);
-    if (!known && isNew) this.#checkConcurrency([...this.#pods.values()].map(({ state }) => state.pod));
+    if (!known && isNew)
+      this.#checkConcurrency(
+        [...this.#pods.values()].flatMap(({ state }) => (state.isDeleted ? [] : state.pod)),
+      );
     // `--all-containers` includes an ephemeral container that is added later.
-    if (known && !flags.allContainers) return;
-    for (const container of containersToRead(session, pod, target, flags, this.hasFollowed)) {
-      if (tracked.containers.has(container)) continue;
-      tracked.containers.add(container);
-      const done: Promise<void> = new ContainerFollower(
-        this.#following,
-        () => tracked.state,
-        container,
-        isNew,
-      )
-        .follow()
-        .catch((error) => (flags.ignoreErrors ? this.#following.onLoss(error.message) : this.#fail(error)))
-        .finally(() => this.#followers.delete(done));
-      this.#followers.add(done);
-    }
+    if (!known || flags.allContainers)
+      for (const container of containersToRead(session, pod, target, flags, this.hasFollowed))
+        if (!tracked.containers.has(container)) this.#read(tracked, container, isNew);
+    this.#forgetIfDone(tracked);
     this.hasFollowed = true;
+  }
+
+  #read(tracked: Tracked, container: string, isNew: boolean): void {
+    const { ignoreErrors } = this.#request.flags;
+    const follower = new ContainerFollower(this.#following, () => tracked.state, container, isNew);
+    const follow = () => follower.follow();
+    tracked.containers.add(container);
+    tracked.reading += 1;
+    const done: Promise<void> = (tracked.state.isFinal ? this.#endedReads.run(follow) : follow())
+      .catch((error) => (ignoreErrors ? this.#following.onLoss(error.message) : this.#fail(error)))
+      .finally(() => {
+        this.#followers.delete(done);
+        tracked.reading -= 1;
+        this.#forgetIfDone(tracked);
+      });
+    this.#followers.add(done);
+  }
+
+  #forgetIfDone({ state, reading }: Tracked): void {
+    if (state.isDeleted && reading === 0) this.#pods.delete(state.pod.metadata.uid!);
   }
 
   /** Pods that have ended or are terminating do not count, since their logs end by themselves. */
@@ -175,6 +199,10 @@ export class PodsFollower {
       .flatMap((pod) => containersToRead(this.#following.session, pod, target, flags, true));
     checkConcurrency(streams.length, maxRequests);
   }
+
+  readonly #failWatch = (error: unknown): void => {
+    this.#fail(hasCode(error, 'FORBIDDEN') ? withNeededRules(error, this.#request.selection) : error);
+  };
 
   readonly #fail = (error: unknown): void => {
     if (!this.#following.signal.aborted) this.#failed.abort(error);

@@ -12,6 +12,7 @@ import {
 } from '../../library/simulated-node.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../messaging/memory/index.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import { preciseTimestamp } from '../../schemas/time.ts';
 
 const IMAGES: Record<string, SimulatedImage> = {
@@ -69,7 +70,12 @@ export async function logCluster({
 }: LogClusterOptions = {}) {
   const clock = new ManualClock();
   const random = seededRandom('logs');
-  const faults = { dropped: undefined as RegExp | undefined, subjects: [] as string[] };
+  const faults = {
+    dropped: undefined as RegExp | undefined,
+    /** The watches that a command may not open. */
+    forbidden: undefined as RegExp | undefined,
+    subjects: [] as string[],
+  };
   const network = memoryNetwork({
     clock,
     random,
@@ -132,6 +138,11 @@ export async function logCluster({
     };
     const connect = async (_context: unknown, options: object) => {
       const own = world('cli');
+      const stream = own.bus.stream.bind(own.bus);
+      own.bus.stream = (subject, ...rest) => {
+        if (faults.forbidden?.test(subject)) throw new TroupeError('FORBIDDEN', `${subject} is forbidden`);
+        return stream(subject, ...rest);
+      };
       const connected = clientOf({ ...own, ...options, cluster: 'dev' });
       return { client: connected, bus: own.bus, close: () => connected.close() };
     };

@@ -1,12 +1,13 @@
 // The logs of deleted pods, and `logs -f` of a workload, on a real containerd.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readdir } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
 import path from 'node:path';
 import { text } from 'node:stream/consumers';
 import { statePaths } from '../../daemon/state/state-directory.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 import { waitLimit } from '../support/load.ts';
+import { grantOf, rule } from '../support/rbac.ts';
 import { MAIN, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 import { isPodFinished, scriptPod } from '../support/script-pod.ts';
 
@@ -148,6 +149,54 @@ test('the log of a rejected release is found from its Deployment', async () => {
     stderr: expect.stringContaining('Use --deleted'),
   });
   expect((await cluster.troupe('logs', 'deployment/tried', '--deleted')).stdout).toContain('broken\n');
+});
+
+test('an evicted pod keeps its log, before and after its deletion', async () => {
+  const { client } = cluster;
+  await client.create(
+    scriptPod('greedy', 'echo filling; head -c 4000000 /dev/zero > /data/file; sleep 600', {
+      container: { volumeMounts: [{ name: 'data', mountPath: '/data' }] },
+      spec: { volumes: [{ name: 'data', emptyDir: { sizeLimit: '1Mi' } }] },
+    }),
+  );
+  const { metadata, status } = await client.pod('greedy').until(isPodFinished, waitLimit(60_000));
+  expect(status?.reason).toBe('Evicted');
+  await until(
+    'its log has moved',
+    async () => (await agentFiles('kept-logs')).includes(metadata.uid!) || undefined,
+  );
+  expect(await cluster.troupe('logs', 'greedy')).toMatchObject({ code: 0, stdout: 'filling\n', stderr: '' });
+  await cluster.troupe('delete', 'pod', 'greedy');
+  expect(await cluster.troupe('logs', 'greedy')).toMatchObject({
+    stdout: 'filling\n',
+    stderr: expect.stringContaining('was deleted'),
+  });
+});
+
+test('a user without watch is told what following a workload needs', async () => {
+  const { client, directory } = cluster;
+  const rules = [rule('get', 'deployments', 'apps'), rule('get list', 'pods'), rule('get', 'pods/log')];
+  const { spec } = scriptPod('', 'sleep 600', { spec: { restartPolicy: 'Always' } });
+  const labels = { app: 'watched' };
+  await client.apply([
+    ...grantOf('ann', rules, 'default'),
+    {
+      apiVersion: 'apps/v1',
+      kind: 'Deployment',
+      metadata: { name: 'watched' },
+      spec: { selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
+    },
+  ]);
+  const folder = path.join(directory, 'ann');
+  await using _ = { [Symbol.asyncDispose]: () => rm(folder, { recursive: true, force: true }) };
+  await troupe(['kubeconfig', 'create', 'ann', '--nats', folder, '--directory', directory]);
+  const context = ['--context-file', path.join(folder, 'context.json')];
+  expect(await troupe([...context, 'logs', '-f', 'deploy/watched'])).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(
+      /"ann" cannot watch resource "pods".*To follow one pod, run "troupe logs -f POD"/,
+    ),
+  });
 });
 
 test('logs go with their namespace, and the others with the cluster', async () => {

@@ -1,6 +1,6 @@
 // `troupe logs -f` of a workload or selector, on simulated nodes: every line is printed once, and in its pod's order.
 import { STREAM_OPTIONS } from '../../../messaging/verb-options.ts';
-import { cronJobOf, jobOf, logCluster, workloadOf } from '../../support/log-cluster.ts';
+import { cronJobOf, jobOf, logCluster, podOf, workloadOf } from '../../support/log-cluster.ts';
 
 type LogCluster = Awaited<ReturnType<typeof logCluster>>;
 
@@ -126,6 +126,52 @@ test('a host of 0.11, which refuses the option that selects a run, is followed t
   await cluster.clock.advance(1_000);
   replaced.restore();
   expect(await following.stop()).toMatchObject({ code: 0, out: 'v1 started\nmore\n' });
+});
+
+test('a log that began on a host of 0.11 is not repeated when a newer host serves the deleted pod', async () => {
+  await using cluster = await logCluster();
+  const known = STREAM_OPTIONS.logs!.filter((name) => name !== 'run' && name !== 'kept');
+  const replaced = jest.replaceProperty(STREAM_OPTIONS as Record<string, string[]>, 'logs', known);
+  await cluster.apply(workloadOf('Deployment', 'v1'));
+  // The limit ends a log that is repeated for ever.
+  const following = cluster.spawn('logs -f deployment/web --limit-bytes=33');
+  await cluster.clock.advance(1_000);
+  replaced.restore();
+  await cluster.apply(workloadOf('Deployment', 'v1', 0));
+  expect(await following.stop()).toMatchObject({ code: 0, out: 'v1 started\n' });
+});
+
+test('a pod whose label is removed and set again is printed once', async () => {
+  await using cluster = await logCluster();
+  const { clock, client } = cluster;
+  const label = async (app: string | null) => {
+    await clock.until(client.patch('pods', 'one', { metadata: { labels: { app } } }));
+    await clock.advance(1_000);
+  };
+  await cluster.apply(podOf('one'));
+  const following = cluster.spawn('logs -f -l app=web');
+  for (const app of ['web', null, 'web']) await label(app);
+  await cluster.print(() => ['more']);
+  await clock.advance(1_000);
+  expect(await following.stop()).toMatchObject({ code: 0, out: 'v1 started\nmore\n' });
+});
+
+test('pods that have ended are read within --max-log-requests', async () => {
+  await using cluster = await logCluster({ agent: { limits: { logStreams: 4 } } });
+  await cluster.apply(jobOf('many', 'done', { completions: 20, parallelism: 20 }), 20_000);
+  const { code, out, err } = await cluster.troupe('logs -f job/many --max-log-requests=2');
+  expect([code, out, err.includes('retrying')]).toEqual([0, 'done\n'.repeat(20), false]);
+});
+
+test.each([
+  ['deployment/web', 'pods', '"watch" on pods.'],
+  ['job/night', 'jobs', '"watch" on pods and jobs.'],
+])('following %s without watch on %s names what is needed', async (target, plural, needed) => {
+  await using cluster = await logCluster();
+  await cluster.apply([workloadOf('Deployment', 'v1'), jobOf('night', 'v1')]);
+  cluster.faults.forbidden = new RegExp(`\\.api\\.watch\\.${plural}\\.`);
+  const { code, err } = await cluster.troupe(`logs -f ${target}`);
+  expect([code, err]).toEqual([1, expect.stringContaining(`needs "list" and ${needed} To follow one pod`)]);
 });
 
 test('the limits of streams, bytes and waiting hold', async () => {
