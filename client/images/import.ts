@@ -69,7 +69,7 @@ export async function importImage(
 }
 
 export const droppedText = (names: readonly string[]): string =>
-  `to make room, the cluster no longer keeps ${names.join(', ')}. Nodes keep their copies`;
+  `to make room, the cluster no longer keeps ${names.join(', ')}. Nodes keep their copies until they need the space`;
 
 /** A node that fails does not stop the others. Resolves to the full names of the images. */
 export function importArchive(source: Source, request: Import): Promise<string[]> {

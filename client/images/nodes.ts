@@ -138,13 +138,19 @@ export async function writeAll(
   await stream.closeChannel(channel).catch(() => {});
 }
 
+export interface NodeParts {
+  readonly found?: ImageParts;
+  readonly pauseImage?: string;
+}
+
 /** `found` is undefined if the node does not say what it has, and takes this for an empty removal. */
 export async function partsOnNode(
   open: OpenImport,
   node: Node,
   find: ImageParts,
-): Promise<{ readonly found?: ImageParts; readonly pauseImage?: string }> {
-  return (await sendArchive(open, node, { images: [], remove: [], find })) ?? {};
+  unpin?: string[],
+): Promise<NodeParts> {
+  return (await sendArchive(open, node, { images: [], remove: [], find, unpin })) ?? {};
 }
 
 /** Resolves to the names that the node had. Errors: `CONFLICT` if a container uses one. */

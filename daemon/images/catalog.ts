@@ -46,7 +46,16 @@ export interface Claim {
   readonly copies: Copies;
 }
 
+/** The last releases that have made room, the oldest first. `count` includes all earlier ones. */
+export interface Dropped {
+  readonly count: number;
+  readonly releases: readonly Pick<KeptImage, 'name' | 'selector'>[];
+}
+
 export interface Catalog {
+  /** Differs after any change. */
+  readonly version: string;
+  readonly dropped: Dropped;
   /** The oldest first. */
   readonly images: readonly KeptImage[];
   readonly claims: readonly Claim[];
@@ -67,6 +76,19 @@ export function imagesFor({ images, claims }: Catalog, node: Node): KeptImage[] 
       byName.set(image.name, image);
   for (const name of claims.flatMap(({ names }) => names)) byName.delete(name);
   return [...byName.values()];
+}
+
+/**
+ * The names that the node should unpin, if it has done so for the first `count` dropped releases. Undefined while an
+ * import or a removal has one of them.
+ */
+export function namesToUnpin(catalog: Catalog, node: Node, count: number): string[] | undefined {
+  const { dropped, claims } = catalog;
+  const fresh = count < dropped.count ? dropped.releases.slice(count - dropped.count) : [];
+  const names = new Set(fresh.filter(({ selector }) => selects(selector, node)).map(({ name }) => name));
+  if (claims.some((claim) => claim.names.some((name) => names.has(name)))) return undefined;
+  for (const { name } of imagesFor(catalog, node)) names.delete(name);
+  return [...names];
 }
 
 /** Whether a command with this selector applies to all nodes of the image. */
@@ -93,25 +115,35 @@ const repositoryOf = (name: string): string => name.replace(/@.*|:[^:/]*$/, '');
 const mebibytes = (bytes: number): string => `${Math.ceil(bytes / 2 ** 20)} MiB`;
 
 /**
- * Returns the old releases that must go so that the claim fits, the oldest first. An old release is an image that no
- * workload names, and whose repository has a later import. Errors: `TOO_LARGE`.
+ * Returns the old releases that must go so that the claim fits. An old release is an image that no workload names, and
+ * whose repository has a later import. Those that are the most rollbacks away go first, and of these the oldest.
+ * `rollbacksTo` is 0 for an image that a workload names, and infinite if none reaches it. Errors: `TOO_LARGE`.
  */
 export function releasesToDrop(
   catalog: Catalog,
   claim: Claim,
   limitBytes: number,
-  isNamed: (name: string) => boolean,
+  rollbacksTo: (name: string) => number,
 ): KeptImage[] {
   const all = storedParts(catalog);
   const claims = [...catalog.claims, claim];
   const latest = new Map(all.map(({ name }) => [repositoryOf(name), name]));
   for (const name of claim.names) latest.delete(repositoryOf(name));
   const kept = new Set(all);
-  const count = () => new Set([...[...kept].map(({ name }) => name), ...claim.names]).size;
+  // A name can have an image for each selector and architecture.
+  const count = () => {
+    const names = new Set([...kept].map(({ name }) => name));
+    return kept.size + claim.names.filter((name) => !names.has(name)).length;
+  };
   const fits = () => bytesOf([...kept, ...claims]) <= limitBytes && count() <= IMAGE_STORE_LIMITS.images;
-  for (const image of all) {
+  if (fits()) return [];
+  const old = all
+    .map((image) => ({ image, rollbacks: rollbacksTo(image.name) }))
+    .filter(({ image: { name }, rollbacks }) => rollbacks > 0 && latest.get(repositoryOf(name)) !== name)
+    .sort((a, b) => (a.rollbacks === b.rollbacks ? 0 : b.rollbacks - a.rollbacks));
+  for (const { image } of old) {
     if (fits()) break;
-    if (latest.get(repositoryOf(image.name)) !== image.name && !isNamed(image.name)) kept.delete(image);
+    kept.delete(image);
   }
   if (fits()) return all.filter((image) => !kept.has(image));
   const heldBytes = bytesOf([...kept, ...catalog.claims]);

@@ -1,8 +1,10 @@
 // Sends the kept images to the nodes that lack them, first those that their pods name. Each host serves the nodes whose
 // actors it runs. A node lacks an image if it has not had this import, or says that it no longer has the name.
+// Also tells the nodes to unpin the releases that the cluster has dropped.
 import type { Host } from '../../actors/resources/index.ts';
 import {
   NODES_AT_ONCE,
+  type NodeParts,
   type OpenImport,
   partsOnNode,
   runsOn,
@@ -20,13 +22,17 @@ import { findCondition } from '../../schemas/conditions.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { ImportRequest } from '../../schemas/protocols/node.ts';
-import { imagesFor, type KeptImage } from './catalog.ts';
+import { type Catalog, imagesFor, type KeptImage, namesToUnpin } from './catalog.ts';
 import { computerOf, type ImageStore } from './store.ts';
 import { awaitedImages, podsNaming } from './usage.ts';
 import { withOnly } from './whole-archives.ts';
 
-/** A node is also served when it becomes ready, when its labels or images change, and when a pod lacks an image. */
-const ROUND_MS = 30_000;
+/**
+ * A round serves the nodes that have not seen the current catalog, or have a retry due. A node is also served when it
+ * becomes ready, when its labels or images change, and when a pod lacks an image.
+ */
+export const DELIVERY_TIMES = { roundMs: 30_000 };
+const FIRST_RETRY_MS = 15_000;
 const MAX_RETRY_MS = 3_600_000;
 /** For a node that is busy with other imports, and briefly for one whose agent is starting. */
 const OPEN_RETRIES = {
@@ -43,6 +49,8 @@ interface Delivery {
   attempts: number;
   /** Monotonic. */
   retryAt: number;
+  /** Set while the node lacks the image, and must wait for `retryAt`. */
+  dueAt?: number;
 }
 
 interface NodeState {
@@ -51,6 +59,8 @@ interface NodeState {
   deliveries: Map<string, Delivery>;
   /** The names that a delivery may have taken from a later import. */
   readonly overwritten: Set<string>;
+  /** Nothing is to be done while the catalog has this version, until this monotonic time. */
+  settled?: { readonly version: string; readonly until: number };
 }
 
 const readyOf = ({ status }: Node) => findCondition(status?.conditions, 'Ready');
@@ -82,7 +92,8 @@ export class ImageDelivery {
   readonly #due = new Set<string>();
   readonly #busy = new Set<string>();
   #keptNames = new Set<string>();
-  #problem: string | undefined;
+  /** The last one logged, by node. */
+  readonly #problems = new Map<string | undefined, string>();
   #isDenied = false;
 
   constructor(host: Host, store: ImageStore) {
@@ -114,11 +125,19 @@ export class ImageDelivery {
     // Not retry(): it also repeats after a success.
     while (!stopped.aborted && !this.#isDenied) {
       const names = new Set([...view.all('nodes')].map(({ record }) => record.object.metadata.name));
-      for (const name of this.#states.keys()) if (!names.has(name)) this.#states.delete(name);
+      for (const known of [this.#states, this.#problems])
+        for (const name of known.keys()) if (name && !names.has(name)) known.delete(name);
       const catalog = names.size > 0 && (await this.#store.catalog().catch((error) => this.#report(error)));
-      if (catalog && catalog.images.length > 0) this.#schedule(names);
-      await backgroundOf(world.clock).sleep(ROUND_MS, stopped);
+      if (catalog) this.#problems.delete(undefined);
+      if (catalog && catalog.images.length + catalog.dropped.count > 0)
+        this.#schedule([...names].filter((name) => !this.#isSettled(name, catalog)));
+      await backgroundOf(world.clock).sleep(DELIVERY_TIMES.roundMs, stopped);
     }
+  }
+
+  #isSettled(name: string, { version }: Catalog): boolean {
+    const settled = this.#states.get(name)?.settled;
+    return settled?.version === version && this.#host.world.clock.monotonic() < settled.until;
   }
 
   #schedule(names: Iterable<string>): void {
@@ -130,7 +149,10 @@ export class ImageDelivery {
       this.#due.delete(name);
       this.#busy.add(name);
       void this.#serve(name)
-        .catch((error: unknown) => this.#report(error))
+        .then(
+          () => this.#problems.delete(name),
+          (error: unknown) => this.#report(error, name),
+        )
         .finally(() => {
           this.#busy.delete(name);
           this.#schedule([]);
@@ -138,18 +160,22 @@ export class ImageDelivery {
     }
   }
 
-  #report(error: unknown): undefined {
+  #report(error: unknown, node?: string): undefined {
     const { message } = error as Error;
     // NATS logs each request that it denies.
     this.#isDenied = hasCode(error, 'FORBIDDEN');
-    if (message !== this.#problem && !this.#host.stopped.aborted)
-      this.#host.world.trace.log(this.#isDenied ? 'info' : 'warn', 'cannot deliver kept images', { message });
-    this.#problem = message;
+    if (message !== this.#problems.get(node) && !this.#host.stopped.aborted)
+      this.#host.world.trace.log(this.#isDenied ? 'info' : 'warn', 'cannot deliver kept images', {
+        message,
+        node,
+      });
+    this.#problems.set(node, message);
   }
 
   /** Sends one image, and then comes again, because a pod may now wait for another. */
   async #serve(name: string): Promise<void> {
     const { view } = this.#host;
+    delete this.#states.get(name)?.settled;
     const node = view.get(actorKey({ plural: 'nodes', namespace: '', name }))?.record.object as
       | Node
       | undefined;
@@ -162,10 +188,13 @@ export class ImageDelivery {
     const catalog = await this.#store.catalog();
     this.#keptNames = new Set(catalog.images.map((image) => image.name));
     const images = imagesFor(catalog, node);
-    if (images.length === 0) return;
     const state = this.#stateOf(node, images);
-    const next = await this.#nextImage(node, images, state);
-    if (!next) return;
+    const next = await this.#nextImage(node, images, state, await this.#askNode(node, images, catalog));
+    if (!next) {
+      const retries = [...state.deliveries.values()].map(({ dueAt = Infinity }) => dueAt);
+      state.settled = { version: catalog.version, until: Math.min(...retries) };
+      return;
+    }
     const together = images.filter(({ id }) => id === next.id);
     await this.#deliver(node, together, state);
     this.#due.add(name);
@@ -183,16 +212,25 @@ export class ImageDelivery {
     return state;
   }
 
+  /** Unpins the dropped releases, and resolves to what the node has. */
+  async #askNode(node: Node, images: readonly KeptImage[], catalog: Catalog): Promise<NodeParts> {
+    const { count } = catalog.dropped;
+    const told = count > 0 ? await this.#store.unpinnedCount(node) : 0;
+    const unpin = namesToUnpin(catalog, node, told);
+    if (images.length === 0 && !unpin?.length) return {};
+    const find = { names: images.map(({ name }) => name), layers: [] };
+    const parts = await partsOnNode(this.#open, node, find, unpin);
+    if (unpin && parts.found && told < count) await this.#store.setUnpinnedCount(node, count);
+    return parts;
+  }
+
   async #nextImage(
     node: Node,
     images: readonly KeptImage[],
     state: NodeState,
+    { found, pauseImage }: NodeParts,
   ): Promise<KeptImage | undefined> {
     const { view, world } = this.#host;
-    const { found, pauseImage } = await partsOnNode(this.#open, node, {
-      names: images.map(({ name }) => name),
-      layers: [],
-    });
     const present = found && new Set(found.names);
     const ranked = images.map((image) => {
       const pods = podsNaming(view, image.name, node.metadata.name);
@@ -205,13 +243,14 @@ export class ImageDelivery {
     ranked.sort((a, b) => Number(b.isNeeded) - Number(a.isNeeded) || b.image.order - a.image.order);
     for (const { image, isNeeded, isAwaited } of ranked) {
       const delivery = state.deliveries.get(keyOf(image))!;
+      delivery.dueAt = undefined;
       delivery.hasReceipt ||= await this.#store.hasReceipt('node', image, node);
       const isAbsent = present ? !present.has(image.name) : isAwaited;
       if (delivery.hasReceipt && !isAbsent && !state.overwritten.has(image.name)) {
         if (present) Object.assign(delivery, { attempts: 0, retryAt: 0 });
       } else if (world.clock.monotonic() >= delivery.retryAt) {
         if (isNeeded || !(await this.#store.hasReceipt('removed', image, node))) return image;
-      }
+      } else delivery.dueAt = delivery.retryAt;
     }
     return undefined;
   }
@@ -227,21 +266,22 @@ export class ImageDelivery {
     const failure = await this.#send(node, images).catch((error: Error) => error);
     if (stopped.aborted) return;
     for (const delivery of images.map((image) => deliveries.get(keyOf(image))!)) {
-      delivery.retryAt = world.clock.monotonic() + backOff(delivery.attempts, ROUND_MS / 2, MAX_RETRY_MS);
+      delivery.retryAt = world.clock.monotonic() + backOff(delivery.attempts, FIRST_RETRY_MS, MAX_RETRY_MS);
       delivery.attempts += 1;
     }
+    // Also a transfer that fails may have moved the names.
+    const catalog = await this.#store.catalog().catch((error: unknown) => this.#report(error));
+    const current = new Set(catalog && imagesFor(catalog, node).map(keyOf));
+    for (const image of images)
+      if (!current.has(keyOf(image))) overwritten.add(image.name);
+      else if (!failure) overwritten.delete(image.name);
     if (failure) {
       const advice = hasCode(failure, 'GONE') ? '. Run "troupe image import" again' : '';
       const message = `Failed to import ${names.join(', ')}: ${failure.message}${advice}`;
       return this.#record(node, 'Warning', 'ImageImportFailed', message);
     }
     this.#record(node, 'Normal', 'ImageImported', `Imported ${names.join(', ')}`);
-    const catalog = await this.#store.catalog();
-    const current = new Set(imagesFor(catalog, node).map(keyOf));
-    for (const image of images)
-      if (current.has(keyOf(image))) overwritten.delete(image.name);
-      else overwritten.add(image.name);
-    if (catalog.images.some(({ id }) => id === images[0]!.id))
+    if (catalog?.images.some(({ id }) => id === images[0]!.id))
       await this.#store.addReceipt('node', images[0]!, node);
   }
 

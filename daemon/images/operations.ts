@@ -31,7 +31,7 @@ import {
 } from './catalog.ts';
 import { nodeOpener } from './delivery.ts';
 import { IMAGE_STORE_TIMES, type ImageStore } from './store.ts';
-import { namespacesNaming, workloadsNaming } from './usage.ts';
+import { namespacesNaming, rollbacksTo, workloadsNaming } from './usage.ts';
 import { type DescribedBlob, describedBlobs, verified } from './verify.ts';
 
 export interface ImageRequest {
@@ -95,13 +95,9 @@ async function makeRoom(
   const copyOf = ({ digest, size }: DescribedBlob) => stored.get(digest) ?? store.newCopy(size);
   const copies = Object.fromEntries([...blobs].map(([digest, blob]) => [digest, copyOf(blob)]));
   const claim = { id: host.world.random.token(12), names, copies };
-  const dropped = releasesToDrop(
-    before,
-    claim,
-    limitBytes,
-    (name) => namespacesNaming(host.view, name).size > 0,
-  );
+  const dropped = releasesToDrop(before, claim, limitBytes, (name) => rollbacksTo(host.view, name));
   await store.claim(claim);
+  if (dropped.length > 0) await store.addDropped(dropped);
   await store.drop(dropped);
   return { claim, before, dropped };
 }

@@ -7,7 +7,12 @@
 //   node.<uid>     the node has had the image
 //   removed.<uid>  a user has removed the image from the node
 //   claim          an import or a removal in progress
-//   lock           a host is deciding what to add or delete
+//
+// And below `images.store`:
+//
+//   lock            a host is deciding what to add or delete
+//   dropped         the last releases that have made room
+//   unpinned.<uid>  how many dropped releases the node has been told of
 
 import type { ReadBlobs } from '../../client/images/nodes.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
@@ -31,6 +36,7 @@ import {
   type Claim,
   type Copies,
   type Copy,
+  type Dropped,
   IMAGE_STORE_LIMITS,
   type KeptImage,
 } from './catalog.ts';
@@ -43,6 +49,8 @@ const QUOTA_SHARE = 1 / 4;
 /** Left for descriptions and receipts. */
 const HEADROOM_SHARE = 1 / 256;
 const MAX_CHUNK_BYTES = 512 * 1024;
+/** About 2,000 names. */
+const MAX_DROPPED_BYTES = 128 * 1024;
 const REQUEST_MS = 30_000;
 const LOCK_RETRY_MS = 50;
 const ELECTION_RETRIES = { delayMs: 250, withinMs: 15_000, retryIf: onCodes('UNAVAILABLE') };
@@ -61,6 +69,8 @@ type Receipt = 'node' | 'removed';
 export const computerOf = ({ status }: Node): string => status?.nodeInfo?.machineID ?? '';
 
 interface Contents {
+  readonly version: string;
+  readonly dropped: Dropped;
   /** The number of chunks, by ID. */
   readonly chunks: ReadonlyMap<string, number>;
   readonly images: readonly KeptImage[];
@@ -76,7 +86,7 @@ export class ImageStore {
   readonly #random: Random;
   readonly #cluster: string;
   readonly #subjects: Subjects;
-  #last: (Contents & { readonly version: string }) | undefined;
+  #last: Contents | undefined;
 
   constructor({ bus, clock, random }: Pick<World, 'bus' | 'clock' | 'random'>, cluster: string) {
     this.name = imageStreamOf(cluster);
@@ -120,14 +130,18 @@ export class ImageStore {
   }
 
   async catalog(): Promise<Catalog> {
-    const { chunks, images, archives, claims } = await this.#contents();
+    const { version, dropped, chunks, images, archives, claims } = await this.#contents();
+    const live = claims.filter((claim) => this.#isLive(claim));
     const isWhole = (copy: Copy) => (chunks.get(copy.id) ?? 0) === copy.chunks;
     const all = [...archives.flatMap((one) => imagesInArchive(one, this.#chunkBytes)), ...images];
     return {
+      // A claim expires without a write.
+      version: `${version},${live.length}`,
+      dropped,
       images: all
         .map((image) => (Object.values(image.copies).every(isWhole) ? image : { ...image, problem: LOST }))
         .sort((a, b) => a.order - b.order),
-      claims: claims.filter((claim) => this.#isLive(claim)),
+      claims: live,
       isWhole,
     };
   }
@@ -220,6 +234,28 @@ export class ImageStore {
     for (const id of gone) await this.#purge(this.#subjects.image(id, '>'));
   }
 
+  /** A node that is away for more releases than the list holds keeps the earlier ones pinned. */
+  async addDropped(images: readonly KeptImage[]): Promise<void> {
+    const { dropped } = await this.#contents();
+    const all = [...dropped.releases, ...images.map(({ name, selector }) => ({ name, selector }))];
+    let room = Math.min(MAX_DROPPED_BYTES, this.#chunkBytes);
+    const last = all.findLastIndex((one) => {
+      room -= encode(one).length;
+      return room < 0;
+    });
+    const next = { count: dropped.count + images.length, releases: all.slice(last + 1) };
+    await this.#replace(this.#subjects.image('store', 'dropped'), next);
+  }
+
+  async unpinnedCount(node: Node): Promise<number> {
+    const found = await this.#get({ last_by_subj: this.#receiptSubject('unpinned', 'store', node) });
+    return found ? Number(decode(found.data)) : 0;
+  }
+
+  setUnpinnedCount(node: Node, count: number): Promise<void> {
+    return this.#replace(this.#receiptSubject('unpinned', 'store', node), count);
+  }
+
   async addReceipt(receipt: Receipt, { id }: Pick<KeptImage, 'id'>, node: Node): Promise<void> {
     await this.#publish(this.#receiptSubject(receipt, id, node), encode(computerOf(node)));
   }
@@ -240,7 +276,7 @@ export class ImageStore {
     const info = await this.#request<Reply>(`$JS.API.STREAM.INFO.${this.name}`, query);
     const known = new Map(last?.images.map((image) => [image.id, image]));
     const chunks = new Map<string, number>();
-    const found: Record<string, object[]> = { image: [], archive: [], claim: [] };
+    const found: Record<string, object[]> = { image: [], archive: [], claim: [], dropped: [] };
     for (const [subject, count] of Object.entries(info?.state.subjects ?? {})) {
       const [id = '', part = ''] = subject.split('.').slice(-2);
       if (part === 'chunk') chunks.set(id, count);
@@ -250,14 +286,15 @@ export class ImageStore {
         if (message) found[part]!.push({ order: message.seq, ...(decode(message.data) as object) });
       }
     }
-    const contents = {
+    this.#last = {
+      version: versionOf(info),
+      dropped: found.dropped![0] ?? { count: 0, releases: [] },
       chunks,
       images: found.image,
       archives: found.archive,
       claims: found.claim,
     } as Contents;
-    this.#last = { ...contents, version: versionOf(info) };
-    return contents;
+    return this.#last;
   }
 
   #isLive({ at }: { readonly at: number }): boolean {
@@ -269,7 +306,7 @@ export class ImageStore {
     return Math.min(MAX_CHUNK_BYTES, Math.floor(this.#bus.maxPayloadBytes / 2));
   }
 
-  #receiptSubject(receipt: Receipt, id: string, { metadata }: Node): string {
+  #receiptSubject(receipt: Receipt | 'unpinned', id: string, { metadata }: Node): string {
     return this.#subjects.image(id, `${receipt}.${toToken(metadata.uid ?? '')}`);
   }
 
@@ -285,6 +322,11 @@ export class ImageStore {
 
   async #purge(filter: string, upTo?: number): Promise<void> {
     await this.#request(`$JS.API.STREAM.PURGE.${this.name}`, encode({ filter, seq: upTo && upTo + 1 }));
+  }
+
+  async #replace(subject: string, value: unknown): Promise<void> {
+    const seq = await this.#publish(subject, encode(value));
+    if (seq > 1) await this.#purge(subject, seq - 1);
   }
 
   /** Resolves to its sequence. */

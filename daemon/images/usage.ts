@@ -1,24 +1,40 @@
-// Finds the pods and workloads that name an image, in a host's view.
+// Finds the pods and workloads that name an image, and the revisions to which they can roll back, in a host's view.
 import { TEMPLATES } from '../../actors/admission/pod-security/admission.ts';
 import { fullImageName } from '../../actors/pod/scheduling/images.ts';
 import { ViewIndex } from '../../actors/resources/index.ts';
-import type { View } from '../../actors/runtime/index.ts';
+import type { View, ViewEntry } from '../../actors/runtime/index.ts';
+import { compareRevisions, parseRevision } from '../../actors/workload/deployment/revision.ts';
+import { orElse } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { allContainersOf } from '../../schemas/pod/containers.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { REVISION } from '../../schemas/workload/well-known-keys.ts';
 
 const LACKS_IMAGE = ['ErrImagePull', 'ImagePullBackOff', 'ErrImageNeverPull', 'RegistryUnavailable'];
 
 const INDEXES = new Map(
   Object.entries(TEMPLATES).map(([plural, templateOf]) => [
     plural,
-    new ViewIndex(plural, ({ record: { object } }) =>
-      isPastRevision(object)
-        ? []
-        : allContainersOf(templateOf(object as never)?.spec).map(({ image = '' }) => fullImageName(image)),
-    ),
+    new ViewIndex(plural, ({ record: { object } }) => imagesIn(templateOf(object as never)?.spec)),
   ]),
 );
+
+/** The data of a ControllerRevision can be anything. */
+const REVISIONS = new ViewIndex('controllerrevisions', ({ record: { object } }) =>
+  orElse([], () => imagesIn((object.data as { spec: { template: Pod } }).spec.template.spec)),
+);
+
+const BY_OWNER = ['replicasets', 'controllerrevisions'].map(
+  (plural) => new ViewIndex(plural, ({ record }) => ownersOf(record.object)),
+);
+
+function imagesIn(spec: Parameters<typeof allContainersOf>[0]): string[] {
+  return allContainersOf(spec).map(({ image = '' }) => fullImageName(image));
+}
+
+function ownersOf({ metadata }: KubeObject): string[] {
+  return (metadata.ownerReferences ?? []).map(({ uid }) => `${metadata.namespace}/${uid}`);
+}
 
 /** A ReplicaSet that its Deployment keeps only for `rollout undo`. */
 function isPastRevision({ kind, metadata, spec, status }: KubeObject): boolean {
@@ -28,13 +44,38 @@ function isPastRevision({ kind, metadata, spec, status }: KubeObject): boolean {
   );
 }
 
-function objectsNaming(view: View, plural: string, image: string): KubeObject[] {
-  return [...INDEXES.get(plural)!.get(view, image).values()].map(({ record }) => record.object);
+function objectsIn(
+  index: { get(view: View, term: string): ReadonlyMap<string, ViewEntry> },
+  view: View,
+  term: string,
+): KubeObject[] {
+  return [...index.get(view, term).values()].map(({ record }) => record.object);
+}
+
+function objectsNaming(view: View, image: string) {
+  const all = [...INDEXES.values()].flatMap((index) => objectsIn(index, view, image));
+  return {
+    current: all.filter((object) => !isPastRevision(object)),
+    revisions: [...all.filter(isPastRevision), ...objectsIn(REVISIONS, view, image)],
+  };
+}
+
+/** How many revisions a workload must go back to run the image: 0 if one names it, and infinite if none can. */
+export function rollbacksTo(view: View, image: string): number {
+  const { current, revisions } = objectsNaming(view, image);
+  if (current.length > 0) return 0;
+  const numberOf = ({ revision, metadata }: KubeObject) =>
+    parseRevision(String(revision ?? metadata.annotations?.[REVISION]));
+  const laterThan = (own: KubeObject) =>
+    ownersOf(own)
+      .flatMap((owner) => BY_OWNER.flatMap((index) => objectsIn(index, view, owner)))
+      .filter((other) => compareRevisions(numberOf(other), numberOf(own)) > 0).length;
+  return revisions.reduce((least, one) => Math.min(least, Math.max(1, laterThan(one))), Infinity);
 }
 
 /** Leaves out an object whose owner names the image too. */
 export function workloadsNaming(view: View, image: string): KubeObject[] {
-  const all = [...INDEXES.keys()].flatMap((plural) => objectsNaming(view, plural, image));
+  const all = objectsNaming(view, image).current;
   const uids = new Map(all.map(({ metadata }) => [metadata.uid, metadata.namespace]));
   return all.filter(
     ({ metadata: { namespace, uid, ownerReferences = [] } }) =>
@@ -42,14 +83,15 @@ export function workloadsNaming(view: View, image: string): KubeObject[] {
   );
 }
 
+/** Includes those that can roll back to the image. */
 export function namespacesNaming(view: View, image: string): Set<string> {
-  const all = [...INDEXES.keys()].flatMap((plural) => objectsNaming(view, plural, image));
-  return new Set(all.map(({ metadata }) => metadata.namespace ?? ''));
+  const { current, revisions } = objectsNaming(view, image);
+  return new Set([...current, ...revisions].map(({ metadata }) => metadata.namespace ?? ''));
 }
 
 /** The pods of a node that name the image, and have not ended. */
 export function podsNaming(view: View, image: string, node: string): Pod[] {
-  return (objectsNaming(view, 'pods', image) as Pod[]).filter(
+  return (objectsIn(INDEXES.get('pods')!, view, image) as Pod[]).filter(
     ({ spec, status }) =>
       spec?.nodeName === node && status?.phase !== 'Succeeded' && status?.phase !== 'Failed',
   );

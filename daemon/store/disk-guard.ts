@@ -1,5 +1,5 @@
 // Keeps room on the disk for Troupe's own store. While less than the reserve is free, it pauses the users' streams that
-// have a replica on this server, and answers their publishers with an error. Kept image archives are deleted first,
+// have a replica on this server, and answers their publishers with an error. Kept image layers are deleted first,
 // because they can be imported again.
 //
 // An account quota cannot do this. Streams that feed actors share the store's account, and a quota also counts each

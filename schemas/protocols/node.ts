@@ -158,7 +158,7 @@ export type ImageParts = t.TypeOf<typeof ImageParts>;
  * `remove` it carries nothing, and ends with `removed`: those of the names that were imported on the node.
  * A node that has the images with these `digests` can end the stream before it has read the archive.
  * With `find` it ends with `found`: those of the parts that the node has, and `pauseImage` if it knows that name.
- * An OCI archive may omit such layers.
+ * An OCI archive may omit such layers. Before it looks, it leaves the images in `unpin` to garbage collection.
  * With `sparesPauseImage`, the node refuses the name of its pause image.
  */
 export const ImportRequest = t.intersection(
@@ -168,6 +168,7 @@ export const ImportRequest = t.intersection(
       digests: t.record(t.string, t.string),
       remove: t.array(t.string),
       find: ImageParts,
+      unpin: t.array(t.string),
       sparesPauseImage: t.boolean,
     }),
   ],

@@ -57,6 +57,7 @@ const ON_BOTH_CONTAINERDS = [
   'conformance/runtime',
   'conformance/runtime-streams',
   'system/csi-in-pod',
+  'system/image-nodes',
   'system/nested-mounts',
   'system/pod-hybrid-cgroups',
   'system/pod-volumes',

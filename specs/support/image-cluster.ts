@@ -16,6 +16,7 @@ import {
   systemRandom,
 } from '../../index.ts';
 import { digestOf } from '../../lab/registry/image.ts';
+import { decode } from '../../messaging/envelope.ts';
 import { filesIn, type LayeredOptions, layeredArchive } from './image-archives.ts';
 import { until } from './real-cluster.ts';
 import { retryUntilClustered } from './steady-writer.ts';
@@ -83,7 +84,11 @@ export async function imageCluster(environment = process.env, configuration = JE
   async function addNode(node: string, labels = {}) {
     const { shards } = cluster.hosts[0]!.kernel.limits;
     const world = { ...ports, ...connection };
-    const { agent, machine } = await startSimulatedNode({ world, cluster: 'dev', node, shards, labels });
+    const options = { world, cluster: 'dev', node, shards, labels };
+    let { agent, machine } = await startSimulatedNode(options);
+    const restart = async () => {
+      ({ agent } = await startSimulatedNode({ ...options, machine }));
+    };
     const stop = () => agent.stop({ leavePods: true });
     stops.push(stop);
     const { runtime } = machine;
@@ -110,7 +115,11 @@ export async function imageCluster(environment = process.env, configuration = JE
       (await runtime.listImages()).flatMap(({ tags, isPinned }) => (isPinned ? [] : tags)).sort();
     const has = (...names: string[]) =>
       holds(`${node} has ${names}`, async () => String(await images()) === String(names.map(full).sort()));
-    return { runtime, received, images, has, stop };
+    const pinned = async () => {
+      const pins = decode((await machine.files.read('pinned-images.json'))!) as Record<string, string>;
+      return Object.keys(pins).filter((name) => pins[name]);
+    };
+    return { runtime, received, images, has, pinned, stop, restart };
   }
   const event = (node: string, reason: string, text: string) =>
     until(`${reason} of ${node}`, async () => {

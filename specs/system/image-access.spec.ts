@@ -4,7 +4,7 @@ import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
 import { requestImages } from '../../client/images/requests.ts';
 import { digestOf } from '../../lab/registry/image.ts';
-import { archiveOf, deploymentOf, imageCluster } from '../support/image-cluster.ts';
+import { archiveOf, deploymentOf, holds, imageCluster } from '../support/image-cluster.ts';
 
 jest.setTimeout(120_000);
 const SECRET = randomBytes(100_000);
@@ -171,4 +171,15 @@ test("a user who has another team's layer sends it once, and it is stored once",
   expect(await importAsAnn({ layer: SECRET })).toContain(digestOf(SECRET));
   expect(await importAsAnn({ layer: SECRET, name: 'localhost/shop:v4' })).toEqual([]);
   expect((await spec.storedBytes()) - before).toBeLessThan(10_000);
+});
+
+test('a user cannot take the name of an image to which another team can roll back', async () => {
+  await spec.cluster.apply(deploymentOf('undo', 'redis:5', 'bank'));
+  const hasSets = (count: number) => async () =>
+    (await spec.cluster.list('replicasets', { namespace: 'bank', labelSelector: 'app=undo' })).items
+      .length === count;
+  await holds('it has a ReplicaSet', hasSets(1));
+  await spec.cluster.apply(deploymentOf('undo', 'redis:6', 'bank'));
+  await holds('it has rolled', hasSets(2));
+  expect((await spec.as('ann').importArchive(archiveOf(['redis:5']))).err).toContain('"bank" names it');
 });

@@ -1,6 +1,8 @@
 // The cluster keeps the layers of imported images, and its hosts send them to the nodes that lack them: real
 // nats-servers, simulated nodes. image-nodes.spec.ts has real ones.
 import { randomBytes, randomUUID } from 'node:crypto';
+import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { importArchive } from '../../client/images/import.ts';
 import { IMAGE_STORE_LIMITS } from '../../daemon/images/catalog.ts';
 import { IMAGE_STORE_TIMES } from '../../daemon/images/store.ts';
@@ -164,7 +166,7 @@ test('old releases make room unless a workload names them, and an import without
   await spec.cluster
     .resource('cronjobs')
     .create({ metadata: { name: 'report' }, spec: { schedule: '0 0 1 1 *', jobTemplate } });
-  // `web` has had v4, whose ReplicaSet is only history now.
+  // `web` has had v4, to which it can roll back.
   const replicaSets = async () =>
     (await spec.cluster.list('replicasets', { namespace: 'default' })).items.length;
   await spec.cluster.apply(deploymentOf('web', 'app:v4'));
@@ -199,9 +201,9 @@ test('old releases make room unless a workload names them, and an import without
 
   expect(await release('app:v6')).toMatchObject({
     code: 0,
-    err: `Warning: to make room, the cluster no longer keeps ${full('app:v4')}. Nodes keep their copies\n`,
+    err: `Warning: to make room, the cluster no longer keeps ${full('app:v5')}. Nodes keep their copies until they need the space\n`,
   });
-  const kept = ['tool:v1', 'app:v1', 'app:v2', 'app:v3', 'app:v5', 'app:v6'].map(full);
+  const kept = ['tool:v1', 'app:v1', 'app:v2', 'app:v3', 'app:v4', 'app:v6'].map(full);
   const sent = node.received.length;
   expect(await release('app:v7', 2.5 * MB)).toEqual({
     code: 1,
@@ -308,4 +310,26 @@ test('in an account that requires max_bytes, the images take a quarter of the fr
   expect((await spec.store.info())!.config.max_bytes).toBeLessThan(2 * 2 ** 30);
   await spec.addNode('n2');
   await spec.event('n2', 'ImageImported', 'app:v1');
+});
+
+test('a delivery that fails late does not leave a node with the image that an import has replaced', async () => {
+  await using spec = await imageCluster();
+  const node = await spec.addNode('n1');
+  await spec.importArchive(archiveOf(['app:v1']));
+  const layer = randomBytes(1_000);
+  const { importImages } = node.runtime;
+  node.runtime.importImages = async (request) => {
+    node.runtime.importImages = importImages;
+    const archive = Readable.from([await buffer(request.archive)]);
+    await spec.importArchive(archiveOf(['app:v1'], [layer]));
+    await importImages({ ...request, archive });
+    throw new Error('sync failed');
+  };
+  await node.runtime.removeImage(full('app:v1'));
+  await spec.cluster.patch('nodes', 'n1', { metadata: { labels: { again: 'yes' } } });
+  await spec.event('n1', 'ImageImportFailed', 'sync failed');
+  const { platforms } = (await spec.store.catalog()).images[0]!;
+  await holds('the node has the later import', () =>
+    node.received.at(-1)!.digests.includes(platforms![0]!.config.digest),
+  );
 });

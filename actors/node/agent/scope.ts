@@ -41,8 +41,10 @@ export interface ImageManager {
   markImported(name: string, imageId: string): Promise<void>;
   /** Resolves after the next import or listing of the images, or when `signal` is aborted. */
   nextChange(signal: AbortSignal): Promise<void>;
-  /** Resolves to those of the names that were imported, and that the runtime still has. */
+  /** Resolves to those of the names that are pinned, and that the runtime still has. */
   findImported(names: readonly string[]): Promise<string[]>;
+  /** Leaves imported images to garbage collection. */
+  unpinImported(names: readonly string[]): Promise<void>;
   /** Removes imported images, and resolves to the names that this node had. Errors: `CONFLICT` if one is in use. */
   removeImported(names: readonly string[]): Promise<string[]>;
 }

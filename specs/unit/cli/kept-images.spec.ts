@@ -63,8 +63,8 @@ test('an import drops only the oldest unnamed releases that it must, or is refus
     const count = range(old.length + 1).find((length) => fitsWithout(old.slice(0, length)));
     const claim = { id: 'new', names: [next.name], copies: next.copies };
     const drop = () =>
-      releasesToDrop({ images, claims: [], isWhole: () => true }, claim, limit, (name) =>
-        named.includes(name),
+      releasesToDrop({ images, claims: [], isWhole: () => true } as never, claim, limit, (name) =>
+        named.includes(name) ? 0 : Infinity,
       );
     if (count === undefined) expect(drop).toThrow(`no room for ${next.name}`);
     else expect(drop()).toEqual(old.slice(0, count));

@@ -6,7 +6,7 @@ import { parseImageName } from '../../../../schemas/pod/image-name.ts';
 import type { DiskSpace, DiskUsage } from '../../ports/computer.ts';
 import type { Image } from '../../ports/runtime.ts';
 import { type NodeScope, nodeReference } from '../scope.ts';
-import { type ImagePins, pinnedNames } from './pins.ts';
+import { type ImagePins, pinnedNames, UNPINNED } from './pins.ts';
 import { byLastUse, bytesAbove, type ImageThresholds, usedPercent } from './thresholds.ts';
 import type { ImageUsageTracker } from './usage-tracker.ts';
 
@@ -76,8 +76,8 @@ export class ImageCollector {
     const freed = await this.free(wanted);
     if (freed >= wanted) return;
     const attempted = `Attempted to free ${wanted} bytes, but only found ${freed} bytes eligible to free.`;
-    const { size } = await this.options.pins.read();
-    const hint = size > 0 ? ' Imported images are kept until "troupe image remove".' : '';
+    const hasPins = [...(await this.options.pins.read()).values()].some((id) => id !== UNPINNED);
+    const hint = hasPins ? ' Imported images are kept until "troupe image remove".' : '';
     const message = `Failed to garbage collect required amount of images. ${attempted}${hint}`;
     this.recordWarning('FreeDiskSpaceFailed', message);
     throw new Error(message);

@@ -13,11 +13,13 @@ const POLL_MS = 50;
 /** Resolves when pods can use the images. Errors: `UNSUPPORTED`, `NOT_FOUND` and those of the runtime. */
 export async function importImages(
   node: NodeScope,
-  { images, digests, remove, find, sparesPauseImage }: ImportRequest,
+  { images, digests, remove, find, unpin = [], sparesPauseImage }: ImportRequest,
   stream: ByteStream,
 ): Promise<object> {
   if (find) {
     stream.accept();
+    const pauseImage = await pauseImageOf(node);
+    if (unpin.length > 0) await node.images.unpinImported(unpin.filter((name) => name !== pauseImage));
     const names = find.names.length > 0 ? await node.images.findImported(find.names) : [];
     // If they cannot be listed, the archive brings them all.
     const listing =
@@ -25,7 +27,7 @@ export async function importImages(
     const blobs = new Set((await listing) || []);
     return {
       found: { names, layers: find.layers.filter((digest) => blobs.has(digest)) },
-      pauseImage: await pauseImageOf(node),
+      pauseImage,
     };
   }
   if (sparesPauseImage) await refusePauseImage(node, remove ?? images);

@@ -2,9 +2,10 @@
 
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { DiskUsage } from '../../ports/computer.ts';
+import type { Image } from '../../ports/runtime.ts';
 import { type ImageManager, LABEL, type NodeScope } from '../scope.ts';
 import { ImageCollector } from './collector.ts';
-import { ImagePins, pinnedNames } from './pins.ts';
+import { ImagePins, pinnedNames, UNPINNED } from './pins.ts';
 import { ImagePuller, type ImagePullRequest, type ImagePullResult } from './puller.ts';
 import { ImageReporter, type ReportedImages } from './report.ts';
 import { IMAGE_THRESHOLDS, type ImageThresholds } from './thresholds.ts';
@@ -91,9 +92,22 @@ export class NodeImages implements ImageManager {
 
   async findImported(names: readonly string[]): Promise<string[]> {
     const pins = await this.pins.read();
+    const present = await this.presentNames();
+    return names.filter((name) => (pins.get(name) ?? UNPINNED) !== UNPINNED && present.has(name));
+  }
+
+  /** Also forgets the unpinned images that have been collected. */
+  unpinImported(names: readonly string[]): Promise<void> {
+    return this.pins.change(async (pins) => {
+      const present = await this.presentNames();
+      for (const name of names) if (pins.has(name)) pins.set(name, UNPINNED);
+      for (const [name, id] of pins) if (id === UNPINNED && !present.has(name)) pins.delete(name);
+    });
+  }
+
+  private async presentNames(): Promise<Set<string>> {
     const all = await this.runtime.call((runtime) => runtime.listImages());
-    const present = new Set(all.flatMap(({ tags, digests }) => [...tags, ...digests]));
-    return names.filter((name) => pins.has(name) && present.has(name));
+    return new Set(all.flatMap(({ tags, digests }) => [...tags, ...digests]));
   }
 
   /** CRI removes an image with all of its names, so the image stays until its last pinned name is removed. */
@@ -101,8 +115,10 @@ export class NodeImages implements ImageManager {
     return this.pins.change(async (pins) => {
       const all = await this.runtime.call((runtime) => runtime.listImages());
       const containers = await this.runtime.call((runtime) => runtime.listContainers());
-      const imported = all.filter((image) => pinnedNames(pins, image).length > 0);
-      const found = names.filter((name) => imported.some((image) => pinnedNames(pins, image).includes(name)));
+      const isImportedAs = (name: string, { id, tags, digests }: Image) =>
+        [...tags, ...digests].includes(name) && (pins.get(name) === id || pins.get(name) === UNPINNED);
+      const imported = all.filter((image) => names.some((name) => isImportedAs(name, image)));
+      const found = names.filter((name) => imported.some((image) => isImportedAs(name, image)));
       for (const name of names) pins.delete(name);
       const unpinned = imported.filter((image) => pinnedNames(pins, image).length === 0);
       for (const { id, tags, digests, isPinned } of unpinned) {

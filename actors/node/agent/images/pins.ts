@@ -10,6 +10,8 @@ const FILE = 'pinned-images.json';
 
 /** Image IDs by full name. */
 export type Pins = Map<string, string>;
+/** Replaces the ID of an imported image that garbage collection may remove. */
+export const UNPINNED = '';
 
 /** The names under which the image is pinned. */
 export function pinnedNames(pins: Pins, { id, tags, digests }: Image): string[] {

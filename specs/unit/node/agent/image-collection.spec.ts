@@ -192,3 +192,18 @@ test('collects an imported image once its name has moved to another', async () =
   expect(await fixture.imageNames()).toEqual([]);
   await agent.stop({ leavePods: true });
 });
+
+test('an image that the cluster has dropped can be removed, and is collected when the disk fills', async () => {
+  const fixture = await node(sized('app', 'tool', 'pulled'));
+  const agent = await fixture.start();
+  await fixture.request({ images: [APP, TOOL, PULLED] });
+  const find = { names: [APP, TOOL, PULLED], layers: [] };
+  expect(await fixture.request({ find, unpin: [APP, TOOL] })).toMatchObject({ found: { names: [PULLED] } });
+  expect(await fixture.request({ remove: [TOOL] })).toEqual({ removed: [TOOL] });
+  await fixture.clock.advance(2 * COLLECTION_MS);
+  expect(await fixture.imageNames()).toEqual(['app', 'pulled']);
+  fixture.files.otherBytes = 790 * MB;
+  await fixture.clock.advance(COLLECTION_MS);
+  expect(await fixture.imageNames()).toEqual(['pulled']);
+  await agent.stop({ leavePods: true });
+});
