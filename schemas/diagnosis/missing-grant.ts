@@ -16,6 +16,7 @@ type Operation = 'publish' | 'subscribe';
 
 const API = String.raw`^\$JS\.API\.`;
 const NAME = '([^.]+)';
+const DISCOVERY = /^\$SRV\.[A-Z]+(?:$|\.([-\w]+)(?:$|\.))/;
 
 /** The first match decides. A pattern's groups are the parts of the value, which `/` separates. */
 const SUBJECTS: Readonly<Record<Operation, readonly (readonly [RegExp, GrantPart])[]>> = {
@@ -55,7 +56,11 @@ export function neededGrant(operation: Operation, subject: string): NeededGrant 
   const needed = candidateFor(operation, subject);
   const grant = grantFrom((part) => (part === needed.part ? [needed.value] : []), '');
   // A comma separates the values of an annotation.
-  return grantProblems(grant).length > 0 || needed.value.includes(',') ? undefined : needed;
+  if (grantProblems(grant).length > 0 || needed.value.includes(',')) return undefined;
+  const [isDiscovery, name = 'NAME'] = (operation === 'subscribe' && DISCOVERY.exec(subject)) || [];
+  if (!isDiscovery) return needed;
+  // A micro service needs all of these, and the last has its random ID. `$SRV.>` would include every other service.
+  return { ...needed, value: `$SRV.*, $SRV.*.${name}, $SRV.*.${name}.>` };
 }
 
 function candidateFor(operation: Operation, subject: string): NeededGrant {
@@ -63,8 +68,7 @@ function candidateFor(operation: Operation, subject: string): NeededGrant {
     const match = pattern.exec(subject);
     if (match) return { part, value: match.slice(1).filter(Boolean).join('/') };
   }
-  // A micro service needs several discovery subjects, one of which has its random ID.
-  return { part: operation, value: subject.startsWith('$SRV.') ? '$SRV.>' : subject };
+  return { part: operation, value: subject };
 }
 
 /** Whether the grant allows the subject. */

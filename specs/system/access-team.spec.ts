@@ -119,6 +119,7 @@ test.each([
   ['[orders.>]', '[payments.>]', '["subjects"], ResourceNames:["payments.>"], Verbs:["subscribe"]'],
   ['shipped.*,', 'payments.new,', '["subjects"], ResourceNames:["payments.new"], Verbs:["publish"]'],
   ['stream: ORDERS', 'stream: PAYMENTS', '["streams"], ResourceNames:["PAYMENTS/worker"], Verbs:["consume"]'],
+  ['$SRV.*.prices,', '$SRV.*.payments,', 'ResourceNames:["$SRV.*.payments"], Verbs:["subscribe"]'],
   ['retention: workqueue', 'adopt: true', 'the verb "escalate" on natsstreams'],
 ])('with %s changed to %s, both clients name the missing rule', async (own, other, rule) => {
   const changed = GUIDES.join('---\n').replace(own, other).replace('{ name: orders }', '{ name: second }');

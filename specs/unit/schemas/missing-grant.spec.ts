@@ -3,10 +3,16 @@ import { applicationPermissions } from '../../../messaging/application-account.t
 import { coversSubject, grantFrom } from '../../../schemas/access/nats-grant.ts';
 import { allows, neededGrant } from '../../../schemas/diagnosis/missing-grant.ts';
 
+const discoveryOf = (name: string) => `$SRV.*, $SRV.*.${name}, $SRV.*.${name}.>`;
+
 test.each([
   ['publish', 'orders.new', 'publish', 'orders.new'],
   ['subscribe', 'rates.*', 'subscribe', 'rates.*'],
-  ['subscribe', '$SRV.PING.prices.8f3a', 'subscribe', '$SRV.>'],
+  ['subscribe', '$SRV.PING.prices.8f3a', 'subscribe', discoveryOf('prices')],
+  ['subscribe', '$SRV.STATS.prices', 'subscribe', discoveryOf('prices')],
+  ['subscribe', '$SRV.INFO', 'subscribe', discoveryOf('NAME')],
+  ['subscribe', '$SRV.>', 'subscribe', '$SRV.>'],
+  ['publish', '$SRV.PING', 'publish', '$SRV.PING'],
   ['publish', '$KV.cache.a.b', 'buckets', 'cache'],
   ['publish', '$O.files.C.x', 'objectStores', 'files'],
   ['publish', '$JS.API.STREAM.PURGE.OBJ_files', 'objectStores', 'files'],
@@ -21,7 +27,7 @@ test.each([
   ['subscribe', '$JS.EVENT.ADVISORY.CONSUMER.*.ORDERS.*', 'advisories', 'ORDERS'],
 ] as const)('%s %s needs %s: %s', (operation, subject, part, value) => {
   expect(neededGrant(operation, subject)).toEqual({ part, value });
-  const grantOf = (given: string) => grantFrom((one) => (one === part ? [given] : []), 'default');
+  const grantOf = (given: string) => grantFrom((one) => (one === part ? given.split(',') : []), 'default');
   const permitted = applicationPermissions(grantOf(value), 'dev', 'uid')[operation];
   expect(permitted.some((one) => coversSubject(one, subject))).toBe(true);
   expect([allows(grantOf(value), operation, subject), allows(grantOf('other'), operation, subject)]).toEqual([
