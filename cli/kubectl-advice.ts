@@ -15,7 +15,7 @@ import { adminKubeconfigPath } from './access/admin-kubeconfig.ts';
 import { readCommandLine } from './command-line.ts';
 import { givenConnectionFlag } from './connection-flags.ts';
 import type { Io } from './io.ts';
-import { issuedKubeconfigs, selectsCluster } from './kubeconfig-choice.ts';
+import { hasIssuedKubeconfig, selectsCluster } from './kubeconfig-choice.ts';
 import type { GlobalOptions } from './session.ts';
 
 const list = (...lines: string[]): string[] => lines.join(' ').split(' ');
@@ -87,7 +87,7 @@ function kubeconfigOf(
     return isKubeconfigFile(globals.contextFile)
       ? globals.contextFile
       : adminKubeconfigPath(dirname(globals.contextFile));
-  if (!selectsCluster(globals, env) && issuedKubeconfigs(env)) return undefined;
+  if (!selectsCluster(globals, env) && hasIssuedKubeconfig(env)) return undefined;
   const cluster = globals.cluster ?? env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
   if ((env.NATS_URL || env.NATS_CONTEXT) && !existsSync(contextPath(cluster, env))) return undefined;
   return adminKubeconfigPath(defaultStateDirectory(cluster, env));

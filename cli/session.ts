@@ -78,6 +78,7 @@ export class Session {
   /** `directory` is that of a command that only connects to its cluster. */
   constructor(world: CliWorld, globals: GlobalOptions, directory?: string) {
     if (directory === '') throw new UsageError('--directory is empty');
+    if (globals.contextFile === '') throw new UsageError('--kubeconfig or --context-file is empty');
     if (directory && globals.contextFile)
       throw new UsageError('--directory cannot be used with --context-file');
     this.#directory = directory;

@@ -4,7 +4,7 @@
 
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { mkdir, rm, stat } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import {
   checkNatsSettings,
   hasIdentity,
@@ -109,9 +109,16 @@ export function readContextText(path: string): string {
 }
 
 async function parseKubeconfig(text: string, path: string): Promise<Context> {
-  const found = (await import('./user-context.ts')).userContext([{ path, text }]);
-  if (!found) throw new TroupeError('SETUP', withoutNatsCredential(path));
-  return found;
+  const { currentContext, isAdministratorContext, userContext } = await import('./user-context.ts');
+  const current = currentContext([{ path, text }]);
+  const user = current && userContext(current);
+  if (user) return user;
+  // In a state directory, the administrator's NATS credential is beside the kubeconfig.
+  const isOwn = current && isAdministratorContext(current) && basename(path) === 'kubeconfig';
+  const beside = isOwn && (await loadContext(join(dirname(path), 'context.json')));
+  if (!beside) throw new TroupeError('SETUP', withoutNatsCredential(path));
+  const { namespace } = current.context;
+  return { ...beside, namespace: namespace ? String(namespace) : undefined };
 }
 
 export const withoutNatsCredential = (path: string): string =>
@@ -195,7 +202,8 @@ export async function chooseContext(choice: ContextChoice, env: Env, isClient = 
     );
   }
   if ('kubeconfig' in found) return withFlags(found as Context, choice, env);
-  return withChoice({ ...found, server: env.TROUPE_SERVER || found.server }, choice, env);
+  const context = withChoice({ ...found, server: env.TROUPE_SERVER || found.server }, choice, env);
+  return 'namespace' in found ? { ...context, namespace: (found as Context).namespace } : context;
 }
 
 /** Variables that are set for another cluster do not redirect a kubeconfig. A flag can replace its login. */

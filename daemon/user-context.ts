@@ -1,7 +1,7 @@
 // Reads the NATS connection that `troupe kubeconfig create` stores in a kubeconfig, as an extension of its user. The
 // NATS key is derived from the bearer token, so the file has one secret, which `kubectl config view` hides.
 
-import { NATS_EXTENSION } from '../messaging/access.ts';
+import { ISSUED_TOKEN_PREFIX, NATS_EXTENSION } from '../messaging/access.ts';
 import { credsText, readCreds } from '../messaging/nats/trust.ts';
 import { derivedSeed } from '../messaging/nats/user-key.ts';
 import { orElse, TroupeError } from '../schemas/errors.ts';
@@ -36,20 +36,49 @@ type Fields = Readonly<Record<string, unknown>>;
 
 export const natsSeedOf = (token: string): string => derivedSeed('U', token, 'kubeconfig');
 
+export interface CurrentContext {
+  /** Describes it, for messages. */
+  readonly where: string;
+  readonly context: Fields;
+  readonly cluster?: Fields;
+  readonly user: Fields;
+}
+
 /**
- * The current context of the files, which are merged as in kubectl: the first to set a name wins. Undefined if its
- * user has no NATS credential. Errors: `SETUP`, which never quotes a file.
+ * The current context of the files, which are merged as in kubectl: the first to set a name wins. Undefined if it or
+ * its user is missing. Errors: `SETUP`, which never quotes a file.
  */
-export function userContext(files: readonly KubeconfigFile[]): UserContext | undefined {
+export function currentContext(files: readonly KubeconfigFile[]): CurrentContext | undefined {
   const configs = files.map(parse);
   const name = configs.map((one) => one['current-context']).find(Boolean);
   const context = entry(configs, 'context', name);
-  const user = context && entry(configs, 'user', context.user);
-  const extension = user && entry([user], 'extension', NATS_EXTENSION);
+  const user = context?.user ? entry(configs, 'user', context.user) : {};
+  if (!context || !user) return undefined;
+  const where = `the context ${JSON.stringify(name)} in ${files.map(({ path }) => path).join(', ')}`;
+  return { where, context, cluster: entry(configs, 'cluster', context.cluster), user };
+}
+
+export const isAdministratorContext = ({ context }: CurrentContext): boolean =>
+  /^troupe-.+-admin$/.test(String(context.user));
+
+export const hasIssuedToken = ({ user }: CurrentContext): boolean =>
+  String(user.token).startsWith(ISSUED_TOKEN_PREFIX);
+
+/** Whether both trust one certificate authority. During a rotation, a file has two. */
+export function isSameCluster(...pair: [CurrentContext, CurrentContext]): boolean {
+  const [first, second] = pair.map(({ cluster }): string[] => {
+    const text = Buffer.from(String(cluster?.['certificate-authority-data']), 'base64').toString();
+    return text.match(/-BEGIN CERTIFICATE-+[^-]+/g) ?? [];
+  });
+  return first!.some((one) => second!.includes(one));
+}
+
+/** Undefined if the user has no NATS credential. Errors: `SETUP`, which never quotes a file. */
+export function userContext({ where, context, user }: CurrentContext): UserContext | undefined {
+  const extension = entry([user], 'extension', NATS_EXTENSION);
   if (!extension) return undefined;
   const { cluster, server, ca, tlsFirst, jwt } = extension;
   const { namespace } = context;
-  const where = `the context ${JSON.stringify(name)} in ${files.map(({ path }) => path).join(', ')}`;
   const signed = orElse(undefined, () =>
     readCreds(credsText(jwt as string, natsSeedOf(user.token as string)), where),
   );

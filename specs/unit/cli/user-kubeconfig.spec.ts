@@ -1,11 +1,12 @@
 // Which cluster and namespace a command uses when there are kubeconfigs, and the flags that kubectl's users mistake.
+import { generateKeyPairSync } from 'node:crypto';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { Command } from 'commander';
 import { parse, stringify } from 'yaml';
 import { COMMANDS } from '../../../cli/table.ts';
-import { tokenKubeconfig } from '../../../daemon/gateway/kubeconfig.ts';
+import { kubeconfigText, tokenKubeconfig } from '../../../daemon/gateway/kubeconfig.ts';
 import { natsSeedOf } from '../../../daemon/user-context.ts';
 import { newSeeds, userJwt, userKeysFromSeed } from '../../../messaging/nats/trust.ts';
 import { Rig } from './rig.ts';
@@ -48,6 +49,15 @@ const issued = (server = REMOTE, token = TOKEN) =>
   );
 const localCluster = () =>
   save('state/troupe/dev/context.json', JSON.stringify({ cluster: 'dev', server: LOCAL }), 0o600);
+const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+/** As a host writes it, with a certificate authority of each name. */
+const administrator = (...authorities: string[]) =>
+  kubeconfigText('dev', 'https://127.0.0.1:6443', {
+    authority: authorities
+      .map((name) => `-----BEGIN CERTIFICATE-----\n${name}\n-----END CERTIFICATE-----\n`)
+      .join(''),
+    administrator: { certificate: '', key: privateKey.export({ type: 'pkcs8', format: 'pem' }) },
+  } as unknown as Parameters<typeof kubeconfigText>[2]);
 
 /** The server, login and namespace of a command, or its error. */
 async function targetOf(flags = '', variables: Record<string, string> = {}): Promise<string> {
@@ -107,13 +117,74 @@ test("a kubeconfig of this machine's cluster replaces the administrator", async 
 });
 
 test('only the current context counts, and the first file that sets one decides', async () => {
-  const [alice, k3s, broken] = [save('a', issued()), save('k', K3S), save('b', '{[')];
+  const [alice, k3s] = [save('a', issued()), save('k', K3S)];
   expect(await targetOf('', { KUBECONFIG: `${alice}:${k3s}:${home}/missing` })).toBe(AS_ALICE);
   expect(await targetOf('', { KUBECONFIG: `${k3s}:${alice}` })).toContain('has no NATS credential');
   expect(await targetOf(`--kubeconfig ${k3s}`)).toContain('has no NATS credential');
   localCluster();
-  for (const KUBECONFIG of [k3s, broken, `${k3s}:${alice}`])
+  for (const KUBECONFIG of [k3s, `${k3s}:${alice}`, `${home}/missing:${save('empty', '')}:${k3s}`])
     expect(await targetOf('', { KUBECONFIG })).toBe(AS_ADMINISTRATOR);
+  save('.kube/config', '{[');
+  expect(await targetOf()).toBe(AS_ADMINISTRATOR);
+});
+
+test.each<[string, () => string, string]>([
+  ['a missing file', () => join(home, 'alcie.yaml'), 'alcie.yaml does not exist'],
+  ['only missing files', () => `${home}/a:${home}/b`, 'b does not exist'],
+  ['an empty file', () => save('ci.yaml', ''), 'ci.yaml is empty'],
+  ['the line feed of an unset secret', () => save('ci.yaml', '\n'), 'ci.yaml is empty'],
+  ['a directory', () => home, 'cannot be read'],
+  ['a secret that is still in base64', () => save('ci.yaml', btoa(issued())), 'no current context'],
+  ['the secret in place of its path', () => issued(), 'does not exist'],
+  ['the same in base64', () => btoa(issued()), 'does not exist'],
+  ['a file without its user', () => save('ci.yaml', issued().split('users:')[0]!), 'no current context'],
+  ['a file that is not YAML', () => save('ci.yaml', '{['), 'is not valid YAML'],
+])('with %s in KUBECONFIG, a command does not act as the administrator', async (_name, value, reason) => {
+  localCluster();
+  const KUBECONFIG = value();
+  const error = await targetOf('', { KUBECONFIG });
+  expect(error).toContain(reason);
+  for (const secret of [TOKEN, btoa(issued()).slice(200, 240)]) expect(error).not.toContain(secret);
+  expect(await targetOf('--cluster dev', { KUBECONFIG })).toBe(AS_ADMINISTRATOR);
+});
+
+test('an empty --kubeconfig does not act as the administrator', async () => {
+  localCluster();
+  expect(await targetOf('--kubeconfig=')).toContain('--context-file is empty');
+});
+
+test("a user's kubeconfig of 0.11 does not act as the administrator", async () => {
+  localCluster();
+  const cluster = { name: 'troupe-dev', cluster: { server: 'https://127.0.0.1:6443' } };
+  const KUBECONFIG = save('.kube/config', tokenKubeconfig(cluster, { username: 'alice', token: TOKEN }));
+  for (const env of [{ KUBECONFIG }, undefined])
+    expect(await targetOf('', env)).toMatch(/has no NATS credential.*--cluster dev/s);
+});
+
+test("KUBECONFIG can name the administrator's file before it exists, and then a copy of it", async () => {
+  const KUBECONFIG = join(home, 'state/troupe/dev/kubeconfig');
+  expect(await targetOf('', { KUBECONFIG })).toContain('(troupe up)');
+  localCluster();
+  expect(await targetOf('', { KUBECONFIG })).toBe(AS_ADMINISTRATOR);
+  save('state/troupe/dev/kubeconfig', administrator('new', 'old'));
+  for (const path of [KUBECONFIG, save('copy', administrator('old'))])
+    expect(await targetOf('', { KUBECONFIG: path })).toBe(AS_ADMINISTRATOR);
+});
+
+test("another cluster's administrator in KUBECONFIG does not act on this machine's cluster", async () => {
+  localCluster();
+  save('state/troupe/dev/kubeconfig', administrator('dev'));
+  const KUBECONFIG = save('prod.yaml', administrator('prod'));
+  expect(await targetOf('', { KUBECONFIG })).toMatch(/two clusters.*prod\.yaml.*--cluster dev/s);
+});
+
+test("--kubeconfig takes the administrator's file in a state directory, with its namespace", async () => {
+  localCluster();
+  save('test/context.json', JSON.stringify({ cluster: 'dev', server: REMOTE }), 0o600);
+  const text = administrator('test').replace('    context:\n', '$&      namespace: shop\n');
+  expect(await targetOf(`--kubeconfig ${save('test/kubeconfig', text)}`)).toBe(`${REMOTE} other shop`);
+  expect(await targetOf(`--kubeconfig ${save('test/prod.yaml', text)}`)).toContain('has no NATS credential');
+  expect(await targetOf(`--kubeconfig ${save('test/kubeconfig', K3S)}`)).toContain('has no NATS credential');
 });
 
 test.each<[string, (text: string) => string | Buffer]>([
