@@ -180,7 +180,7 @@ test('refuses another value, and the annotation on the pod template', async () =
 
 test.each([
   ['no spec', undefined],
-  ['no template', { selector: deployment(1).spec.selector }],
+  ['no template', { selector: deployment(1).spec!.selector }],
   ['no pod spec', { ...deployment(1).spec, template: { metadata: template().metadata } }],
   ['an invalid name', using(variable({ secretKeyRef: { name: 'a b/*..', key: 'password' } })).spec],
 ])('a workload with %s gets the same error as without the annotation', async (_what, spec) => {
