@@ -19,7 +19,7 @@ const RANGE_FLAGS = {
   nodePorts: '--service-node-port-range',
 } as const;
 
-/** Two releases can derive different fields from the same flags, so the flags and the policy's file decide. */
+/** Two releases can derive different fields from the same flags, so the flags and their files decide. */
 export function hasNewFlags(before: ClusterPlan, after: ClusterPlan): boolean {
   const given = ({ flags, cluster, node, privateServer, servers, backups, audit }: ClusterPlan) => [
     { flags, cluster, node, privateServer },
@@ -27,7 +27,8 @@ export function hasNewFlags(before: ClusterPlan, after: ClusterPlan): boolean {
     backups?.streams,
     audit?.policy,
   ];
-  return after.flags !== undefined && !sameJson(given(before), given(after));
+  const isEdited = before.nodeFileTimes !== undefined && !sameJson(before.nodeFileTimes, after.nodeFileTimes);
+  return after.flags !== undefined && (isEdited || !sameJson(given(before), given(after)));
 }
 
 /** True if a process outlived its supervisor, and has settings that `after` replaces. */
@@ -87,18 +88,25 @@ async function checkCanListen({ nats }: StateDirectory, before: ClusterPlan, aft
   }
 }
 
+export interface ChangeFlagsOptions extends PlanRequestOptions {
+  /** Called after the checks, if nats-server is to restart. Its error leaves the cluster as it is. */
+  readonly beforeNatsRestart?: () => Promise<void>;
+}
+
 /** Errors: those of the checks, and of `requestPlan`. */
 export async function changeFlags(
-  options: PlanRequestOptions,
+  options: ChangeFlagsOptions,
   before: ClusterPlan,
   after: ClusterPlan,
 ): Promise<void> {
   const { paths, clock, log } = options;
   checkCanChange(paths, before, after);
   const restarts = planSteps(before, after).filter(({ action }) => action === 'restart');
-  if (restarts.some(({ part }) => part === 'nats-server')) await checkCanListen(paths, before, after);
+  const restartsServer = restarts.some(({ part }) => part === 'nats-server');
+  if (restartsServer) await checkCanListen(paths, before, after);
   if (restarts.some(({ part }) => part === 'node'))
     for (const warning of await preflight(paths.directory, after, clock)) log(`WARNING: ${warning}`);
+  if (restartsServer) await options.beforeNatsRestart?.();
   await requestPlan(options, before, after);
   if (after.volumeDirectory !== before.volumeDirectory) await updateUnit(paths, after);
 }

@@ -73,6 +73,8 @@ export interface UpOptions {
   /** The plan whose remembered flags are part of `settings`. */
   readonly basedOn?: ClusterPlan;
   readonly store?: StoreFlags;
+  /** Called once before a nats-server that may be running is restarted. Its error leaves the cluster as it is. */
+  readonly beforeNatsRestart?: (before: ClusterPlan, after: ClusterPlan) => Promise<void>;
   readonly clock: Clock;
   readonly progress: Progress;
   readonly signal: AbortSignal;
@@ -123,6 +125,7 @@ export async function bringUp(options: UpOptions): Promise<StartedCluster> {
   const external = usesExternalServer(plan) ? (options.external ?? (await savedServer(paths))) : undefined;
   if (plan.natsSigner) readSigningKey(plan.natsSigner, external);
   logWarnings(options.progress, await preflight(options.directory, plan, options.clock));
+  if (previous && usesUnit(options)) await options.beforeNatsRestart?.(previous, plan);
   // Another program may have taken the directory during the checks.
   checkPlan(paths, plan, readPlan(paths));
   createStateDirectory(paths.directory);
@@ -174,7 +177,12 @@ async function changeRunning(
   await applyStoreFlags(options, previous, true);
   let supervisor = running ?? (await startSupervisor(options, previous));
   const request = { paths, clock, signal, withinMs, log: (line: string) => progress.log(line) };
-  if (isChanged) await changeFlags(request, options.basedOn ?? previous, plan);
+  let confirmed: Promise<void> | undefined;
+  const beforeNatsRestart = async () => (confirmed ??= options.beforeNatsRestart?.(previous, plan));
+  const movesToUnit = options.systemd && !hasInstalledUnit(paths.directory);
+  if (movesToUnit) await beforeNatsRestart();
+  if (isChanged) await changeFlags({ ...request, beforeNatsRestart }, options.basedOn ?? previous, plan);
+  if (movesToUnit) progress.log('restarting all processes in the systemd unit; containers keep running');
   if (options.systemd) supervisor = await startSupervisor(options, plan);
   return waitUntilUp(options, plan, supervisor, running !== undefined);
 }

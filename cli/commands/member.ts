@@ -18,11 +18,10 @@ import type { Session } from '../session.ts';
 interface MemberFlags extends InviteFlags {
   readonly directory?: string;
   readonly output?: string;
-  readonly yes?: boolean;
 }
 
 const FLAGS_OF_ACTION: Readonly<Record<string, readonly string[]>> = {
-  invite: ['listen', 'ttl', 'uses'],
+  invite: ['listen', 'ttl', 'uses', 'yes'],
   list: ['output'],
   remove: ['yes'],
   reset: ['yes'],
@@ -41,7 +40,7 @@ export const command: CommandDefinition<MemberFlags> = {
       .option('--ttl <duration>', 'invite: how long the command can be used (default: 1h)')
       .option('--uses <number>', 'invite: number of machines that can join (default: 2)')
       .option('-o, --output <format>', 'list: output format: json')
-      .option('-y, --yes', 'remove, reset: do not ask for confirmation before data is lost'),
+      .option('-y, --yes', 'invite, remove, reset: do not ask for confirmation before data is lost'),
   run: async (session, [action = '', name], flags): Promise<number> => {
     if (!Object.hasOwn(FLAGS_OF_ACTION, action))
       throw new UsageError(`unknown action "${action}": use invite, list, remove or reset`, 'member', {

@@ -36,6 +36,7 @@ import { scheduleWarnings } from '../../daemon/store/backup-schedule.ts';
 import { storedCluster } from '../../daemon/store/checkpoint.ts';
 import { readRepositoryConfig } from '../../daemon/store/repository/config.ts';
 import type { StoreFlags } from '../../daemon/store-settings.ts';
+import { planSteps } from '../../daemon/supervision/plan-steps.ts';
 import { isAlive, roleProcesses } from '../../daemon/supervision/roles.ts';
 import {
   checkCanInstallUnit,
@@ -44,6 +45,7 @@ import {
 } from '../../daemon/supervision/systemd-unit.ts';
 import { tracingSettings } from '../../daemon/tracing/settings.ts';
 import { inDocker } from '../../drivers/network/in-docker.ts';
+import { sameJson } from '../../schemas/json.ts';
 import { parseClusterName } from '../cluster-name.ts';
 import type { CommandDefinition } from '../command.ts';
 import { givenConnectionFlag } from '../connection-flags.ts';
@@ -106,6 +108,7 @@ interface UpFlags extends SettingFlags, StoreFlags, ForgetFlags {
   readonly syncAlways?: boolean;
   readonly systemd?: boolean;
   readonly wait?: string;
+  readonly yes?: boolean;
   readonly supervise?: boolean;
 }
 
@@ -152,6 +155,7 @@ function declare(on: Command): void {
     .option('--sync-always', 'sync every write before acknowledging it (default)')
     .option('--no-sync-always', 'sync every two minutes instead, so a power cut can lose writes')
     .option('--wait <duration>', 'maximum time to wait for readiness', '60s')
+    .option('-y, --yes', 'do not ask before a restart of nats-server loses messages in memory')
     .addOption(on.createOption('--supervise').hideHelp());
   declareSavedFlags(on);
   groupFlags(on);
@@ -234,7 +238,9 @@ interface Change {
 async function printSummary(session: Session, up: StartedCluster, change: Change): Promise<void> {
   const { merged, previous, oldNats, progress } = change;
   const { changed, dropped } = merged;
-  const word = !up.wasAlreadyUp ? 'is up' : changed.length > 0 ? HAS_NEW_FLAGS : 'is already up';
+  // The same flags can name a file that was edited.
+  const isChanged = changed.length > 0 || (previous && planSteps(previous, up.plan).length > 0);
+  const word = !up.wasAlreadyUp ? 'is up' : isChanged ? HAS_NEW_FLAGS : 'is already up';
   session.print(`cluster "${up.plan.cluster}" ${word}: ${up.paths.directory}`);
   session.print(nodeLine(up.node));
   session.print(`durability: ${up.durability}`);
@@ -367,7 +373,17 @@ async function startFromFlags(session: Session, given: StartOptions): Promise<St
     flags.join && given.previous?.joined
       ? (await import('../../daemon/members/promotion.ts')).bringUpAsMember
       : bringUp;
-  return start({ ...options, basedOn: given.previous, clock, progress, withinMs, signal: io.signal });
+  const beforeNatsRestart = async (before: ClusterPlan, after: ClusterPlan) => {
+    const { confirmNatsRestart } = await import('../up/nats-restart.ts');
+    const restart = {
+      paths: statePaths(directory),
+      plan: before,
+      moves: !sameJson(before.listen, after.listen),
+    };
+    await confirmNatsRestart(session, { ...restart, command: 'up', yes: flags.yes, cause: 'this' });
+  };
+  const ports = { clock, progress, beforeNatsRestart, signal: io.signal };
+  return start({ ...options, ...ports, basedOn: given.previous, withinMs });
 }
 
 /** Exported for its spec. Errors: a UsageError. */

@@ -1,5 +1,6 @@
 // `troupe up --docker`, and every later `troupe up` of that directory.
 
+import { createHash } from 'node:crypto';
 import { contextFlag } from '../../daemon/printed-command.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
@@ -22,7 +23,7 @@ import type { DockerInvocation } from './locations.ts';
 import { withCluster } from './open.ts';
 import { defaultPoolOf, flagsForNewContainer, outerSettings } from './outer-settings.ts';
 import { readRecord } from './record.ts';
-import { extraAuthorities } from './settings-files.ts';
+import { extraAuthorities, innerFile, settingsFiles } from './settings-files.ts';
 import {
   type ContainerSettings,
   isSummaryLine,
@@ -120,6 +121,7 @@ async function changeRunning(cluster: DockerCluster, settings: ContainerSettings
   const changed = [
     ...(record.image === settings.image ? [] : ['this version of Troupe']),
     ...(trusted.includes(authorities) ? [] : ['NODE_EXTRA_CA_CERTS']),
+    ...(await editedFiles(cluster, settings)).map((file) => `the changes in ${file}`),
   ];
   const command = cluster.innerCommand('up', ['--detach', ...upFlags(cluster, settings)]);
   const summary: string[] = [];
@@ -134,6 +136,18 @@ async function changeRunning(cluster: DockerCluster, settings: ContainerSettings
   cluster.update({ mountedPaths: settings.mountedPaths });
   await copyCredentials(cluster, record.ports!);
   return summary.filter((text) => isSummaryLine(text) || isChangedLine(text));
+}
+
+/** The files of flags that differ from their copies in the container. */
+async function editedFiles(cluster: DockerCluster, { files = {} }: ContainerSettings): Promise<string[]> {
+  const { engine, name, options } = cluster;
+  const flags = Object.keys(files);
+  if (flags.length === 0) return [];
+  const { contents } = settingsFiles(files, options.env, options.progress);
+  const copies = await engine.call(['exec', name, 'sha256sum', ...flags.map(innerFile)]);
+  const lineOf = (path: string) =>
+    `${createHash('sha256').update(contents.get(path)!).digest('hex')}  ${path}`;
+  return flags.filter((flag) => !copies.includes(lineOf(innerFile(flag)))).map((flag) => files[flag]!);
 }
 
 /** Prints the container's log until Ctrl-C, and then stops it. */

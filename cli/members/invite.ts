@@ -25,6 +25,7 @@ import { UsageError } from '../errors.ts';
 import { asAdministrator } from '../join/administrator.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
+import { confirmNatsRestart } from '../up/nats-restart.ts';
 import { oldAddressWarnings } from '../up/old-address.ts';
 import { Progress } from '../up/progress.ts';
 import type { LocalMember } from './context.ts';
@@ -33,6 +34,7 @@ export interface InviteFlags {
   readonly listen?: string;
   readonly ttl?: string;
   readonly uses?: string;
+  readonly yes?: boolean;
 }
 
 /** The host may be restarting with the new address. */
@@ -106,10 +108,14 @@ async function prepare(session: Session, { paths, plan }: LocalMember, flags: In
     ...plan.listen,
     port: readSavedSettings(serverPaths(paths.nats))!.port,
   };
+  const moved = { address: listen.address, port: listen.port ?? current.port };
+  const moves = !sameJson(moved, current);
+  // The command that joins runs on another machine, and cannot ask.
+  const cause = moves ? 'this' : 'the join of a second member';
+  await confirmNatsRestart(session, { command: 'member', yes: flags.yes, paths, plan, moves, cause });
   // The supervisor refuses an old nats-server here, before the move costs the clients a reconnection.
   await createList(current);
-  const moved = { address: listen.address, port: listen.port ?? current.port };
-  if (sameJson(moved, current)) return;
+  if (!moves) return;
   const remembered = { ...plan.flags, listen: hostPort(moved.address, moved.port) };
   const progress = new Progress(io.stderr, clock);
   const options = {

@@ -13,7 +13,7 @@ export interface ForgetFlags {
 }
 
 const ONE_SHOT: ReadonlySet<string> = new Set([
-  ...['acceptDataLoss', 'detach', 'directory', 'drain', 'forget', 'join', 'supervise', 'wait'],
+  ...['acceptDataLoss', 'detach', 'directory', 'drain', 'forget', 'join', 'supervise', 'wait', 'yes'],
   // Secrets stay out of the plan.
   ...['token', 'tokenFile'],
   // Their effect is stored elsewhere.

@@ -1,8 +1,9 @@
 // Parses the flags that `up`, `host join` and `node join` share into the settings of a plan.
 
+import { statSync } from 'node:fs';
 import type { PlanSettings } from '../../daemon/state/state-directory.ts';
 import { checkProxy } from '../../drivers/network/packet-rules.ts';
-import { TroupeError } from '../../schemas/errors.ts';
+import { orElse, TroupeError } from '../../schemas/errors.ts';
 import { type ApiFlags, parseApiListen, parseTlsSans } from '../gateway/flag.ts';
 import { type AuditFlags, parseAuditFlags } from './audit-flags.ts';
 import { type BackupFlags, parseBackupFlags } from './backup-flags.ts';
@@ -37,9 +38,13 @@ export function parseSettings(
   previous?: Pick<PlanSettings, 'backups'>,
   directory?: string,
 ): PlanSettings {
+  const node = parseNodeFlags(flags, command, directory);
+  const files = [node.registriesFile, node.containerdConfig].filter((file) => file !== undefined);
   return {
     runtime,
-    ...parseNodeFlags(flags, command, directory),
+    ...node,
+    nodeFileTimes:
+      files.length > 0 ? files.map((file) => orElse(0, () => statSync(file).mtimeMs)) : undefined,
     apiListen: parseApiListen(flags, command),
     tlsSans: parseTlsSans(flags, command),
     audit: parseAuditFlags(flags, command),

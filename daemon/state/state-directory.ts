@@ -100,6 +100,8 @@ export interface ClusterPlan extends NodeConfig {
   /** JetStream replicas. Default: the existing count, or as many as the servers support. */
   readonly replicas?: number;
   readonly runtime: 'containerd' | 'simulated';
+  /** When the files that the agent reads at its start were last written. An edit makes a new plan. */
+  readonly nodeFileTimes?: readonly number[];
   /** Only the API is served: no node, controller or garbage collection runs. Fixed when the cluster is created. */
   readonly apiOnly?: true;
   /** When hosts consider a node unreachable. */

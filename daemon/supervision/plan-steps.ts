@@ -33,6 +33,7 @@ const READERS: Readonly<Record<keyof ClusterPlan, readonly Reader[]>> = {
   ...{ capacity: AGENT, maxPods: AGENT, limits: AGENT, evictionHard: AGENT, reserved: AGENT },
   ...{ registryMirrors: AGENT, registriesFile: AGENT, sandboxImage: AGENT, containerdConfig: AGENT },
   ...{ imageThresholds: AGENT, proxy: AGENT, disableForwardChain: AGENT, disableNetworkPolicy: AGENT },
+  nodeFileTimes: AGENT,
   backups: ['backups'],
   ...{ flags: NONE, location: NONE, container: NONE, embedded: NONE },
 };

@@ -195,6 +195,10 @@ describe('with Docker', () => {
     expect(await user.run(`troupe ${UP} --max-replicas 7 2>&1`)).toMatch(
       /restarting the host.*has the new flags/s,
     );
+    expect(await user.run(`troupe ${UP} 2>&1`)).not.toContain('a new container');
+    expect(await user.run(`echo '# edited' >>policy.yaml; troupe ${UP} 2>&1`)).toContain(
+      'a new container is needed for the changes in /home/user/policy.yaml',
+    );
     expect(await user.run(startedAt)).toBe(before);
     await machine.run('kill $(cat /run/docker.pid)');
     await user.eventually(`now=$(${startedAt}) && test $now != ${before}`);

@@ -3,10 +3,12 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { loadContext } from '../../daemon/context.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
 import { roleProcesses, serverProcesses } from '../../daemon/supervision/roles.ts';
 import { runProgram } from '../../messaging/system/programs.ts';
 import { leftovers, troupe, until } from '../support/real-cluster.ts';
+import { connectUser } from '../support/user-streams.ts';
 
 const root = mkdtempSync('/tmp/troupe-unit-');
 const { directory, context, nats } = statePaths(`${root}/state`);
@@ -28,13 +30,13 @@ test('the supervisor of the unit gets new flags, which the next start of the uni
   const holder = spawn('unshare', ['--mount', 'sh', '-ec', NAMESPACE]);
   await once(holder.stdout, 'data');
   const inside = ['--mount', `--target=${holder.pid}`];
-  const run = async (line: string) => {
+  const run = async (line: string, code = 0) => {
     const env = { PATH: `${root}/bin:${process.env.PATH}` };
     const result = await troupe([...line.split(' '), '--directory', directory], undefined, env, [
       'nsenter',
       ...inside,
     ]);
-    expect(result).toMatchObject({ code: 0 });
+    expect(result).toMatchObject({ code });
     return result.stderr;
   };
   const maxPods = async () => {
@@ -43,7 +45,16 @@ test('the supervisor of the unit gets new flags, which the next start of the uni
   };
   const pidOf = (wanted: string) => roleProcesses(directory).find(({ role }) => role === wanted)?.pid;
   try {
-    await run('up --systemd --node n1');
+    await run('up --detach --node n1');
+    {
+      await using user = await connectUser(nats, (await loadContext(context))!.server, 'Application');
+      await user.api('STREAM.CREATE.CACHE', { name: 'CACHE', storage: 'memory' });
+      await user.request('CACHE', 'kept');
+    }
+    const server = serverProcesses(nats);
+    expect(await run('up --systemd', 1)).toMatch(/"CACHE"\n.*pass --yes/);
+    expect(serverProcesses(nats)).toEqual(server);
+    expect(await run('up --systemd --yes')).toContain('restarting all processes');
     const supervisor = pidOf('up');
     writeFileSync(`${root}/calls`, '');
     expect(await run(`up --detach --max-pods 33 --volume-directory ${root}/volumes`)).toContain(

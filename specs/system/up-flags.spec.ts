@@ -108,7 +108,7 @@ test('the audit policy is read again, and an invalid one changes nothing', async
   await get('configmaps');
   expect(readFileSync(log, 'utf8')).toBe('');
   writePolicy('Metadata');
-  await up();
+  expect(await up()).toContain('has the new flags');
   writePolicy('Everything');
   await troupe(wordsOf('up --detach')).then(({ code }) => expect(code).not.toBe(0));
   await get('configmaps');

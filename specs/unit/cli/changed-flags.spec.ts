@@ -1,10 +1,11 @@
 // What each flag does to a running computer. A flag without a row here fails the spec, so none is ignored.
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { upSettings } from '../../../cli/commands/up.ts';
 import { COMMANDS } from '../../../cli/table.ts';
+import { lostWithServer } from '../../../cli/up/nats-restart.ts';
 import { mergeFlags } from '../../../cli/up/remembered-flags.ts';
 import { checkCanChange, hasNewFlags } from '../../../daemon/change-flags.ts';
 import { buildClusterPlan, checkPlan } from '../../../daemon/start.ts';
@@ -113,7 +114,7 @@ const ROWS: Record<string, readonly string[]> = {
 };
 
 /** They are no settings of a process. specs/system/up-flags.spec.ts has those that a running cluster refuses. */
-const OF_THE_COMMAND = `detach directory forget wait supervise systemd join token token-file name drain
+const OF_THE_COMMAND = `detach directory forget wait yes supervise systemd join token token-file name drain
   accept-data-loss encryption-key-file nats-keys docker publish mount docker-arg`.split(/\s+/);
 
 async function declared(name: string): Promise<Command> {
@@ -171,6 +172,31 @@ test('the same flags change nothing, whether they are given again or remembered'
     for (const again of [await planOf(given, plan), await planOf('', plan)])
       expect([given, hasNewFlags(plan, again), planSteps(plan, again)]).toEqual([given, false, []]);
   }
+});
+
+test.each(['--private-registry', '--containerd-config'])(
+  'an edit of the file of %s restarts the agent',
+  async (flag) => {
+    const path = file('edited', flag === '--private-registry' ? 'mirrors: {}' : '');
+    const before = await planOf(`${flag} ${path}`);
+    utimesSync(path, 1, 1);
+    const after = await planOf('', before);
+    expect([hasNewFlags(before, after), outcome(before, after)]).toEqual([true, 'restart node']);
+  },
+);
+
+test("a restart loses the user's messages that are only in that server's memory", () => {
+  const stream = (name: string, holders: string[], { storage = 'memory', messages = 1 } = {}) =>
+    ({ account: 'Cluster', name, holders, config: { storage }, state: { messages } }) as never;
+  const streams = [
+    stream('HERE', ['a']),
+    stream('ELSEWHERE', ['b']),
+    stream('REPLICATED', ['a', 'b']),
+    stream('EMPTY', ['a'], { messages: 0 }),
+    stream('FILE', ['a'], { storage: 'file' }),
+    stream('KV_troupe_dev_leases', ['a']),
+  ];
+  expect(lostWithServer(streams, 'a').map(({ name }) => name)).toEqual(['HERE']);
 });
 
 test('a joined computer changes only its own process, and gains the others as a member', async () => {
