@@ -156,12 +156,7 @@ async function move(task: GatewayTask, running: RunningGateway): Promise<void> {
   });
   const wasDefault = !running.listen;
   running.listen = listen;
-  if (!listen)
-    writePrivate(
-      paths.apiPort,
-      `${gateway.port}
-`,
-    );
+  if (!listen) writePrivate(paths.apiPort, `${gateway.port}\n`);
   world.trace.log('info', 'the Kubernetes API is served', { url: gateway.url, kubeconfig: paths.kubeconfig });
   await exposure.announce(next.address, gateway.port);
   if (wasDefault) return;
