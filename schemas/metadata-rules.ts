@@ -4,7 +4,7 @@ import { child, type Findings } from './findings.ts';
 import type { Kind } from './kind.ts';
 import { labelErrors, labelValueErrors, qualifiedNameErrors, subdomainErrors } from './names.ts';
 import type { KubeObject, ObjectMeta } from './object.ts';
-import { checkNoTrial } from './trial-annotation.ts';
+import { checkAnnotationPlaces } from './workload/annotation-places.ts';
 
 const ANNOTATIONS_MAX_BYTES = 256 * 1024;
 export const NOT_NEGATIVE = 'must be greater than or equal to 0';
@@ -31,9 +31,8 @@ export function checkMetadata(object: KubeObject, kind: Kind, findings: Findings
   if ((meta.generation ?? 0) < 0) findings.invalid('metadata.generation', meta.generation, NOT_NEGATIVE);
   checkLabels(meta.labels, 'metadata.labels', findings);
   checkAnnotations(meta.annotations, 'metadata.annotations', findings);
-  // A Deployment copies its annotations to its ReplicaSets, and an operator may copy those of a custom resource.
-  if (kind.plural !== 'deployments' && kind.plural !== 'replicasets' && !kind.jsonSchema)
-    checkNoTrial(meta, 'metadata', findings);
+  // An operator may copy the annotations of a custom resource to a workload.
+  if (!kind.jsonSchema) checkAnnotationPlaces(meta, 'metadata', findings, kind.plural);
   meta.finalizers?.forEach((name, i) => {
     findings.invalidEach(`metadata.finalizers[${i}]`, name, qualifiedNameErrors(name));
   });

@@ -10,7 +10,11 @@ import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import { Findings } from '../../schemas/findings.ts';
 import { sameJson, stableText } from '../../schemas/json.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { type ConfigurationSource, configurationSourcesOf } from '../../schemas/pod/configuration.ts';
+import {
+  type ConfigurationSource,
+  configurationSourcesOf,
+  configurationText,
+} from '../../schemas/pod/configuration.ts';
 import { secretKind } from '../../schemas/secret.ts';
 import { invalid } from '../../schemas/validate.ts';
 import type { PodTemplate } from '../../schemas/workload/pod-template.ts';
@@ -107,7 +111,7 @@ export const restartPods: PerformEffect = async ({ digest }: { digest: string },
   for (const [key, last] of recent) if (last.at + RETRY_MS <= at) recent.delete(key);
   attempts.set(view, recent.set(uid, { digest, at }));
   const template = { metadata: { annotations: { [CONFIGURATION_DIGEST]: digest } } };
-  const what = 'the pod template for a changed Secret or ConfigMap';
+  const what = `the pod template for a change of ${configurationText((object as Workload).spec!.template.spec)}`;
   try {
     const body = { metadata: { uid }, spec: { template } };
     const written = (await scope.ask(scope.self, { type: 'object.patch', body })) as Workload;
@@ -151,14 +155,12 @@ async function setDigest(
 
 export const restartOnChange: Admission<Workload> = {
   mutate: (request, host) => (needsDigest(request) ? setDigest(request, host) : undefined),
-  validate({ kind, object: { metadata, spec }, subresource }) {
+  validate({ kind, object: { metadata }, subresource }) {
     if (subresource) return;
     const findings = new Findings();
     const field = `metadata.annotations[${RESTART_ON_CHANGE}]`;
     const value = metadata.annotations?.[RESTART_ON_CHANGE] ?? 'false';
     if (value !== 'true' && value !== 'false') findings.unsupported(field, value, ['true', 'false']);
-    if (spec!.template.metadata?.annotations?.[RESTART_ON_CHANGE] !== undefined)
-      findings.forbidden(`spec.template.${field}`, `belongs in the metadata of the ${kind.kind}`);
     if (findings.causes.length > 0) throw invalid(kind, metadata.name, findings.causes);
   },
 };

@@ -52,7 +52,10 @@ export class Rollout<T extends Workload> {
     return this.#patchSpec({ template: { metadata: { annotations: { [RESTARTED]: time } } } });
   }
 
-  /** Restores the template of `revision`; by default the previous one. Errors: `INVALID` if paused or not retained. */
+  /**
+   * Restores the template of `revision`; by default the previous one. Errors: `INVALID` if paused, if it is not
+   * retained, or if only a Secret or ConfigMap has changed since.
+   */
   undo(revision = 0): Promise<T> {
     return retryOnConflict(async () => {
       const workload = await this.#unpaused();

@@ -11,6 +11,7 @@ import { type KubeObject, objectOf, templateMeta } from '../object.ts';
 import { objectReference } from '../references.ts';
 import { choice, flag, int32, int64, text, time } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
+import { checkAnnotationPlaces } from './annotation-places.ts';
 import { checkJobSpec, setJobTemplateDefaults } from './job-rules.ts';
 import { jobSpec } from './job-spec.ts';
 import { checkSchedule, isTimeZone } from './schedule.ts';
@@ -102,6 +103,7 @@ function checkCronJob({ metadata, spec }: CronJob, findings: Findings): void {
   const path = 'spec.jobTemplate';
   checkLabels(template.metadata?.labels, `${path}.metadata.labels`, findings);
   checkAnnotations(template.metadata?.annotations, `${path}.metadata.annotations`, findings);
+  checkAnnotationPlaces(template.metadata ?? {}, `${path}.metadata`, findings);
   checkJobSpec(template.spec, `${path}.spec`, findings);
   const { selector, manualSelector } = template.spec;
   if (selector) findings.invalid(`${path}.spec.selector`, selector, '`selector` will be auto-generated');

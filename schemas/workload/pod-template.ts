@@ -15,7 +15,7 @@ import { type LabelSelector, labelSelector } from '../references.ts';
 import { int32, int64 } from '../scalars.ts';
 import { checkLabelSelector, matches, selectorOf } from '../selector.ts';
 import { struct } from '../shape.ts';
-import { checkNoTrial } from '../trial-annotation.ts';
+import { checkAnnotationPlaces } from './annotation-places.ts';
 
 export const podTemplate = meta(
   struct(
@@ -111,7 +111,7 @@ function checkLongRunning(
 export function checkTemplate({ metadata = {}, spec }: PodTemplate, path: string, findings: Findings): void {
   checkLabels(metadata.labels, `${path}.labels`, findings);
   checkAnnotations(metadata.annotations, `${path}.annotations`, findings);
-  checkNoTrial(metadata, `${path}.metadata`, findings);
+  checkAnnotationPlaces(metadata, `${path}.metadata`, findings);
   const own = new Findings();
   checkPod({ apiVersion: 'v1', kind: 'Pod', metadata: { ...metadata, name: '' }, spec } as Pod, own);
   findings.include(path, own);

@@ -9,7 +9,7 @@ import { meta } from '../meta.ts';
 import { type KubeObject, objectOf } from '../object.ts';
 import { choice, int32, text, time } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
-import { checkNoTrial } from '../trial-annotation.ts';
+import { checkAnnotationPlaces } from './annotation-places.ts';
 import {
   checkReplicated,
   checkSelectorUnchanged,
@@ -63,7 +63,7 @@ export const replicaSetKind: Kind<'replicasets', ReplicaSet> = {
   },
   rules: ({ metadata, spec }: ReplicaSet, findings) => {
     checkReplicated(spec!, findings);
-    if (metadata.annotations?.[REVISION] === undefined) checkNoTrial(metadata, 'metadata', findings);
+    if (metadata.annotations?.[REVISION] === undefined) checkAnnotationPlaces(metadata, 'metadata', findings);
   },
   updateRules: checkSelectorUnchanged,
 };

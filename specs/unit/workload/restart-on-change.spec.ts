@@ -5,6 +5,7 @@ import { daemonSet, deployment, statefulSet, template } from '../../support/work
 
 const ANNOTATION = 'troupe.dev/restart-on-change';
 const DIGEST = 'troupe.dev/configuration-digest';
+const MISPLACED = `metadata.annotations[${ANNOTATION}]: Forbidden: may only be set in a Deployment's,`;
 
 const secret = (password: string) => ({
   apiVersion: 'v1',
@@ -75,7 +76,9 @@ test.each([
   await apply(using(FROM_SECRET, workload));
   await settle();
   expect(await replacedBy(() => apply(secret('three')))).toBe(2);
-  expect(await events('ConfigurationChanged')).toHaveLength(1);
+  expect(await events('ConfigurationChanged')).toMatchObject([
+    { message: 'Updated the pod template for a change of Secret "db"' },
+  ]);
   expect(await replacedBy(() => settle(15))).toBe(0);
 });
 
@@ -136,6 +139,25 @@ test('a rollback keeps the current digest, and says that it restores no values',
   expect([await digest(), warnings]).toEqual([current, [expect.stringContaining('the current values')]]);
 });
 
+test.each([
+  ['deployments', deployment(2)],
+  ['statefulsets', statefulSet(2)],
+  ['daemonsets', daemonSet()],
+])(
+  'undo of %s fails if only a value has changed, and restores any other change',
+  async (plural, workload) => {
+    const { rollout } = cluster.resource(plural).ref(workload.metadata.name);
+    await apply(secret('one'), using(FROM_SECRET, workload));
+    await apply(secret('two'));
+    await expect(run(rollout.undo())).rejects.toMatchObject({
+      code: 'INVALID',
+      message: expect.stringMatching(/revision 1 .* restore the value in Secret "db"/),
+    });
+    await apply(using({ ...FROM_SECRET, hostname: 'other' }, workload));
+    expect((await run(rollout.undo(1))).spec.template.spec.hostname).toBeUndefined();
+  },
+);
+
 test('a policy that refuses the write is named, the workload still scales, and it rolls afterwards', async () => {
   const policy = (kind: string, spec: object) => ({
     apiVersion: 'admissionregistration.k8s.io/v1',
@@ -175,7 +197,17 @@ test('refuses another value, and the annotation on the pod template', async () =
   );
   const misplaced = using(FROM_SECRET, deployment(1), null);
   misplaced.spec.template.metadata.annotations = { [ANNOTATION]: 'true' };
-  await expect(run(cluster.create(misplaced))).rejects.toThrow('belongs in the metadata of the Deployment');
+  await expect(run(cluster.create(misplaced))).rejects.toThrow(`spec.template.${MISPLACED}`);
+});
+
+test.each([
+  ['Secret', secret('one')],
+  ['ConfigMap', configMap('one')],
+  ['Pod', { apiVersion: 'v1', kind: 'Pod', spec: template().spec }],
+  ['ReplicaSet', { ...deployment(1), kind: 'ReplicaSet' }],
+])('refuses the annotation on a %s', async (_kind, object) => {
+  const metadata = { name: 'db', annotations: { [ANNOTATION]: 'true' } };
+  await expect(run(cluster.create({ ...object, metadata }))).rejects.toThrow(MISPLACED);
 });
 
 test.each([
