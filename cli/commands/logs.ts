@@ -70,7 +70,7 @@ export const command: CommandDefinition<LogsFlags> = {
       await follower.follow();
       if (follower.hasFollowed || session.io.signal.aborted)
         return follower.hasLost && !flags.ignoreErrors ? 1 : 0;
-      // The Job has finished, and its pods were deleted before.
+      // The Job has finished or the target is gone, and its pods were deleted before.
       found = await getTarget(session, client, target);
     }
     const sources = await findLogSources({ session, client, target, flags }, found);

@@ -1,6 +1,6 @@
 // `troupe logs -f` of a workload or selector: watches its pods, and follows the containers of each, also of new ones.
 import type { Client } from '../../client/index.ts';
-import { combineSignals } from '../../client/signals.ts';
+import { combineSignals, unlessAborted } from '../../client/signals.ts';
 import { Semaphore } from '../../messaging/semaphore.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -12,6 +12,8 @@ import { ContainerFollower, type Following, type PodState } from './follow-conta
 import type { LogReadOptions, LogsFlags, LogTarget } from './options.ts';
 import { isFinishedJob, type PodSelection } from './selection.ts';
 import { containersToRead } from './sources.ts';
+
+const TARGET_CHECK_MS = 5_000;
 
 export interface FollowRequest {
   readonly selection: PodSelection;
@@ -87,7 +89,7 @@ export class PodsFollower {
     this.#following = { session, client, options, hasPrefix: flags.prefix === true, signal, onLoss };
   }
 
-  /** Resolves when the command is interrupted, or when a Job has finished and its logs are printed. */
+  /** Resolves when the command is interrupted, or once the logs of a finished Job or a deleted target are printed. */
   async follow(): Promise<void> {
     const { session } = this.#following;
     const { flags } = this.#request;
@@ -116,6 +118,7 @@ export class PodsFollower {
     const { signal, release } = combineSignals(this.#following.signal, finished.signal);
     if (selection.job)
       this.#untilFinished(selection.job, signal).then(() => finished.abort(), this.#failWatch);
+    else this.#untilDeleted(signal).then(() => finished.abort(), this.#fail);
     try {
       for await (const { type, object } of client.watch('pods', {
         ...selection.criteria,
@@ -147,6 +150,25 @@ export class PodsFollower {
     const { resourceVersion } = metadata;
     for await (const { type, object } of client.watch('jobs', { ...criteria, resourceVersion, signal }))
       if (type === 'DELETED' || (type !== 'BOOKMARK' && isFinishedJob(object))) return;
+  }
+
+  /** While there is no pod, it reads the workload, or the namespace of a selector. A watch would need another rule. */
+  async #untilDeleted(signal: AbortSignal): Promise<void> {
+    const { session, client } = this.#following;
+    const { kind, name } = this.#request.target;
+    const read = () =>
+      kind
+        ? client.get(kind.plural, `${session.namespace}/${name}`)
+        : client.get('namespaces', session.namespace);
+    for (;;) {
+      await session.clock.sleep(TARGET_CHECK_MS, signal);
+      if (signal.aborted) return;
+      if (this.#pods.size > 0) continue;
+      const error = await unlessAborted(read(), signal).catch((thrown: unknown) => thrown);
+      if (hasCode(error, 'NOT_FOUND')) return session.warn(`Stopped following: ${error.message}`);
+      // A user's RoleBinding is deleted with the namespace.
+      if (kind && hasCode(error, 'FORBIDDEN')) throw error;
+    }
   }
 
   #update(pod: Pod, { isNew = true, isDeleted = false }): void {

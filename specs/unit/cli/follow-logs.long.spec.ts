@@ -190,3 +190,21 @@ test('the limits of streams, bytes and waiting hold', async () => {
     err: expect.stringContaining('follow 3 log streams, but maximum allowed concurrency is 2'),
   });
 });
+
+test.each([
+  ['deployment/web', 'deployments', 'shop/web'],
+  ['deployment/web', 'namespaces', 'shop'],
+  ['-l app=web', 'namespaces', 'shop'],
+])('following %s outlasts its pods, and ends when it is deleted from %s', async (target, plural, name) => {
+  await using cluster = await logCluster();
+  const web = (replicas: number) => ({
+    ...workloadOf('Deployment', 'v1', replicas),
+    metadata: { name: 'web', namespace: 'shop' },
+  });
+  await cluster.apply([{ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } }, web(1)]);
+  const following = cluster.spawn(`logs -f ${target} -n shop`);
+  for (const replicas of [1, 0, 1]) await cluster.apply(web(replicas), 12_000);
+  await cluster.remove(plural, name, {}, 30_000);
+  expect(following.err).toMatch(/Stopped following: \S+ "(web|shop)" not found\n$/);
+  expect(await following.ended()).toMatchObject({ code: 0, out: 'v1 started\nv1 started\n' });
+});
