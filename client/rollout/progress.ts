@@ -53,6 +53,9 @@ function deploymentProgress(
   const trial = findCondition(status.conditions, TRIAL_CONDITION);
   if (trial?.status === 'Unknown') return waiting(trial.message ?? 'the release is on trial');
   if ((metadata.generation ?? 1) > (status.observedGeneration ?? 0)) {
+    // The generation stays behind for as long as the rejected pod is counted.
+    if (trial?.status === 'False' && status.updatedReplicas)
+      return waiting('the rejected pod is being stopped');
     return { text: 'Waiting for deployment spec update to be observed...', isDone: false };
   }
   if (trial?.status === 'False')

@@ -76,7 +76,7 @@ export function deploymentConditions(before: readonly Condition[], rollout: Cond
       ? trialProgress(previous('Progressing'), rollout)
       : progressingCondition(previous('Progressing'), rollout),
     failed && mergeCondition(previous('ReplicaFailure'), failed, at),
-    trial && mergeCondition(lastTrial, trialCondition(trial), at),
+    trial && mergeCondition(lastTrial, trialCondition(trial, rollout), at),
   ];
   return all.filter((condition) => condition !== undefined && condition !== false);
 }
@@ -112,7 +112,10 @@ function availableCondition(
   return mergeCondition(previous, next, at);
 }
 
-function trialCondition({ verdict, run, judgesWork }: Trial): Omit<Condition, 'changedAt' | 'updatedAt'> {
+function trialCondition(
+  { verdict, run, judgesWork }: Trial,
+  { totals, failure }: ConditionInputs,
+): Omit<Condition, 'changedAt' | 'updatedAt'> {
   const type = TRIAL_CONDITION;
   if (verdict)
     return {
@@ -128,8 +131,14 @@ function trialCondition({ verdict, run, judgesWork }: Trial): Omit<Condition, 'c
       reason: PAUSED,
       message: 'the trial starts when the Deployment is resumed',
     };
-  const task = judgesWork ? 'is compared with the old pods' : 'must start and stay ready';
-  const message = `one pod of the new release ${task}`;
+  const hasOldPods = totals.replicas > totals.updated;
+  const judged = hasOldPods
+    ? 'is compared with the old pods'
+    : 'is on trial, without old pods to compare it with';
+  const obstacle = run.waiting ?? (totals.updated === 0 ? failure : undefined);
+  const message = obstacle
+    ? `the pod of the new release is not ready: ${obstacle}`
+    : `one pod of the new release ${judgesWork ? judged : 'must start and stay ready'}`;
   return { type, status: 'Unknown', reason: 'TrialRunning', message };
 }
 

@@ -24,6 +24,8 @@ export interface TrialRun {
   readonly readAt: number;
   /** The pod, from when it has been ready. `since` is missing while it is not. */
   readonly ready?: { readonly uid: string; readonly since?: number };
+  /** Why the pod is not ready, once that is more than a usual start. */
+  readonly waiting?: string;
   /** For how long the readings have lacked counts. */
   readonly unreadMs?: number;
   readonly comparison?: Comparison;

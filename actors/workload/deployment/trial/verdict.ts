@@ -12,6 +12,7 @@ const START_MS = 10_000;
 /** A trial that is in doubt lasts up to this many times its duration. */
 const MAX_PROLONGATION = 5;
 const MAX_UNREAD_MS = 30_000;
+const USUAL_START_MS = 3_000;
 
 type Reading = TrialRead & { readonly at: number };
 
@@ -30,7 +31,10 @@ export function withReading(trial: Trial, deployment: Deployment, reading: Readi
   return verdict ? withVerdict(trial, verdict) : { ...trial, run };
 }
 
-function nextRun({ unreadMs = 0, ...before }: TrialRun, { pod, work, unread, at }: Reading): TrialRun {
+function nextRun(
+  { unreadMs = 0, waiting: _waiting, ...before }: TrialRun,
+  { pod, work, unread, at }: Reading,
+): TrialRun {
   const elapsedMs = Math.max(0, at - before.readAt);
   const since = (before.ready?.uid === pod?.uid ? before.ready?.since : undefined) ?? at;
   const ready = pod?.isReady ? { uid: pod.uid, since } : before.ready && { uid: before.ready.uid };
@@ -39,6 +43,7 @@ function nextRun({ unreadMs = 0, ...before }: TrialRun, { pod, work, unread, at 
     readings: before.readings + 1,
     readAt: at,
     ...(ready && { ready }),
+    ...(pod?.waiting && !pod.isReady && at - before.startedAt >= USUAL_START_MS && { waiting: pod.waiting }),
     // The time in which no host has asked does not count.
     ...(unread && pod?.isReady && { unreadMs: unreadMs + Math.min(elapsedMs, 3 * READING_INTERVAL_MS) }),
     ...(pod && work && { comparison: compare(before.comparison ?? NO_COMPARISON, work, pod.uid, elapsedMs) }),
