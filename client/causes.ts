@@ -12,11 +12,22 @@ import { JETSTREAM_GROUP } from '../schemas/jetstream/group.ts';
 import { BUILT_IN, isSharedName } from '../schemas/kind-table.ts';
 import { LAST_LINES } from '../schemas/last-lines.ts';
 import type { KubeObject } from '../schemas/object.ts';
+import { controllerOf } from '../schemas/owner.ts';
 import type { Pod } from '../schemas/pod/kind.ts';
 import { hasFailed, type KeptPodList } from '../schemas/protocols/kept-logs.ts';
 import { timestamp } from '../schemas/time.ts';
 import type { Client } from './client.ts';
-import { keptPodOf, keptPodsBehind, tellingRunOf, unreadText } from './kept-logs.ts';
+import {
+  keptPodOf,
+  keptPodsBehind,
+  latestFirst,
+  listKeptPods,
+  newestReplicaSet,
+  runsOf,
+  type TellingRun,
+  tellingRunOf,
+  unreadText,
+} from './kept-logs.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { unlessAborted } from './signals.ts';
 import type { LogOptions } from './types.ts';
@@ -37,7 +48,7 @@ export interface LastExit {
 export interface Explanation {
   /** From the object to the root cause. */
   readonly causes: Cause[];
-  /** Set if the root cause is a pod with a container that has exited, or a workload that has deleted such a pod. */
+  /** Set if the root cause is a pod with a container that has exited, a failed Job or a rejected release. */
   readonly exit?: LastExit;
   /** The object is a pod or a Job that has failed, and its owner has recovered since. */
   readonly isPast?: true;
@@ -78,7 +89,27 @@ export async function explain(
   const kept = isTerminating ? keptPodOf(client, pod) : keptPodsBehind(client, object, root);
   const deleted = await readDeletedExit(client, root?.namespace ?? '', kept, signal);
   const existing = found && !deleted.exit && { exit: await readExit(client, pod, found) };
-  return { causes, ...deleted, ...existing, ...past };
+  const explanation = { causes, ...deleted, ...existing, ...past };
+  const rejection = causes.find(({ kind, reason }) => kind === 'Deployment' && reason === 'ReleaseRejected');
+  if (!rejection || explanation.exit?.lastLines.length) return explanation;
+  return { ...explanation, ...(await readRejected(client, rejection, pods as Pod[], signal)) };
+}
+
+/** The pod of a rejected release is being deleted, so it is read where it runs, and then in the kept logs. */
+async function readRejected(
+  client: CauseSource,
+  { namespace = '', name }: Cause,
+  pods: readonly Pod[],
+  signal: AbortSignal,
+): Promise<Pick<Explanation, 'exit' | 'unread'>> {
+  const set = await unlessAborted(newestReplicaSet(client, namespace, name), signal).catch(() => undefined);
+  if (!set) return {};
+  const owner = { kind: 'ReplicaSet', name: set.metadata.name, uid: set.metadata.uid };
+  const pod = pods.find((one) => controllerOf(one)?.uid === owner.uid && runsOf(one));
+  const exit = pod && (await readExit(client, pod, tellingRunOf(runsOf(pod)!)));
+  if (exit?.lastLines.length) return { exit };
+  const kept = listKeptPods(client, namespace, { owner });
+  return { ...(exit && { exit }), ...(await readDeletedExit(client, namespace, kept, signal)) };
 }
 
 /** Looks in these namespaces. Errors: `FORBIDDEN` for a user who may not read their pods and metrics. */
@@ -132,13 +163,13 @@ async function listOf(
 async function readExit(
   client: CauseSource,
   { metadata }: KubeObject,
-  { container, exitCode, previous }: ContainerExit,
+  { exitCode, ...run }: ContainerExit | TellingRun,
 ): Promise<LastExit> {
   const pod = `${metadata.namespace}/${metadata.name}`;
-  return { pod, container, exitCode, lastLines: await readLastLines(client, pod, { container, previous }) };
+  return { pod, container: run.container, exitCode, lastLines: await readLastLines(client, pod, run) };
 }
 
-/** The last lines of the newest pod that has failed, or else of the newest. Never rejects. */
+/** The last lines of the latest pod that has failed, or else of the latest. Never rejects. */
 export async function readDeletedExit(
   client: CauseSource,
   namespace: string,
@@ -147,7 +178,8 @@ export async function readDeletedExit(
 ): Promise<Pick<Explanation, 'exit' | 'unread'>> {
   const list = await unlessAborted(pods, signal).catch(() => undefined);
   const unread = list && unreadText(list);
-  const found = list?.pods.find(hasFailed) ?? list?.pods[0];
+  const latest = latestFirst(list?.pods ?? []);
+  const found = latest.find(hasFailed) ?? latest[0];
   if (!found) return unread ? { unread } : {};
   const pod = `${namespace}/${found.name}`;
   const { exitCode, ...run } = tellingRunOf(found);

@@ -3,9 +3,12 @@ import type { Cause } from '../schemas/diagnosis/cause.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { controllerOf } from '../schemas/owner.ts';
+import type { Pod } from '../schemas/pod/kind.ts';
 import type { KeptPod, KeptPodList, OwnerQuery } from '../schemas/protocols/kept-logs.ts';
+import type { ReplicaSet } from '../schemas/workload/replica-set.ts';
 import { REVISION } from '../schemas/workload/well-known-keys.ts';
 import type { Client } from './client.ts';
+import { containerNamesOf } from './inputs.ts';
 import { callApi } from './request.ts';
 
 export interface KeptQuery {
@@ -42,8 +45,16 @@ export function unreadText({ unread }: Pick<KeptPodList, 'unread'>): string | un
   return `Logs of deleted pods may be missing: ${reasons.join(', ')}.`;
 }
 
+/** A list starts with the pod that was deleted last. Jobs are deleted in any order, so their last run comes first. */
+export function latestFirst(pods: readonly KeptPod[]): readonly KeptPod[] {
+  const areRuns = pods.every(({ owners }) => owners[0]?.kind === 'Job');
+  return areRuns ? pods.toSorted((a, b) => b.createdAt - a.createdAt) : pods;
+}
+
+type PodRuns = Pick<KeptPod, 'containers' | 'defaultContainer'>;
+
 /** The default container. If that has not run, the last one that has, such as an init container that failed. */
-export function mainContainerOf({ containers, defaultContainer }: KeptPod): string {
+export function mainContainerOf({ containers, defaultContainer }: PodRuns): string {
   return (containers.find(({ name }) => name === defaultContainer) ?? containers.at(-1)!).name;
 }
 
@@ -54,7 +65,7 @@ export interface TellingRun {
 }
 
 /** The last run that failed, preferably of the main container. Without one, the last run of that container. */
-export function tellingRunOf(pod: KeptPod): TellingRun {
+export function tellingRunOf(pod: PodRuns): TellingRun {
   const main = mainContainerOf(pod);
   const mainFirst = pod.containers.toSorted((a, b) => Number(b.name === main) - Number(a.name === main));
   for (const previous of [false, true]) {
@@ -67,21 +78,35 @@ export function tellingRunOf(pod: KeptPod): TellingRun {
   return { container: main, run: mainFirst[0]!.runs.at(-1)?.run ?? 0 };
 }
 
-/**
- * The deleted pods that can explain the root cause of `object`: those of a Job, or of a Deployment's newest ReplicaSet
- * if that is at zero, as after a rejected release. Undefined for any other cause, which costs no request to a node.
- */
+/** The deleted pods of a Job that is the root cause. Undefined for any other, which costs no request to a node. */
 export async function keptPodsBehind(
-  client: Pick<Client, 'list' | 'raw'>,
+  client: Pick<Client, 'raw'>,
   object: KubeObject,
   root: Cause | undefined,
 ): Promise<KeptPodList | undefined> {
-  if (!root?.namespace || root.isWaiting) return undefined;
+  if (root?.kind !== 'Job' || !root.namespace || root.isWaiting) return undefined;
   const { kind, namespace, name } = root;
   const uid = object.kind === kind ? object.metadata.uid : undefined;
-  if (kind === 'Job') return listKeptPods(client, namespace, { owner: { kind, name, uid } });
-  const owner = kind === 'Deployment' ? await replicaSetAtZero(client, namespace, name) : undefined;
-  return owner && listKeptPods(client, namespace, { owner });
+  return listKeptPods(client, namespace, { owner: { kind, name, uid } });
+}
+
+/** The runs of a pod that exists, as its node will keep them. Undefined if no container has run. */
+export function runsOf(pod: Pod): PodRuns | undefined {
+  const { initContainerStatuses = [], containerStatuses = [] } = pod.status ?? {};
+  const containers = [...initContainerStatuses, ...containerStatuses].flatMap((status) => {
+    const { name, restartCount: run, state: { running, terminated } = {} } = status;
+    const last = status.lastState?.terminated;
+    const before = last ? [{ run: running || terminated ? run - 1 : run, failedWith: last.exitCode }] : [];
+    const isStopped =
+      pod.metadata.deletionTimestamp &&
+      terminated &&
+      terminated.exitCode > 128 &&
+      terminated.reason !== 'OOMKilled';
+    const current = running || terminated ? [{ run, failedWith: isStopped ? 0 : terminated?.exitCode }] : [];
+    const runs = [...before, ...current];
+    return runs.length > 0 ? { name, runs } : [];
+  });
+  return containers.length > 0 ? { containers, defaultContainer: containerNamesOf(pod).default! } : undefined;
 }
 
 /** A pod that is terminating, if its node has begun to remove it. */
@@ -90,16 +115,13 @@ export async function keptPodOf(client: Pick<Client, 'raw'>, { metadata }: KubeO
   return { pods: pods.filter(({ uid }) => uid === metadata.uid), omitted: 0, unread: [] };
 }
 
-/** The newest ReplicaSet of a Deployment, if it is scaled to zero. */
-export async function replicaSetAtZero(
+export async function newestReplicaSet(
   client: Pick<Client, 'list'>,
   namespace: string,
   deployment: string,
-): Promise<OwnerQuery | undefined> {
+): Promise<ReplicaSet | undefined> {
   const revisionOf = ({ metadata }: KubeObject) => Number(metadata.annotations?.[REVISION] ?? 0);
-  const [newest] = (await client.list('replicasets', { namespace })).items
+  return ((await client.list('replicasets', { namespace })).items as ReplicaSet[])
     .filter((set) => controllerOf(set)?.kind === 'Deployment' && controllerOf(set)?.name === deployment)
-    .sort((a, b) => revisionOf(b) - revisionOf(a));
-  if (newest?.spec?.replicas !== 0) return undefined;
-  return { kind: 'ReplicaSet', name: newest.metadata.name, uid: newest.metadata.uid };
+    .sort((a, b) => revisionOf(b) - revisionOf(a))[0];
 }

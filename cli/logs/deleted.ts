@@ -1,5 +1,5 @@
 // Selects the kept logs of deleted pods for `troupe logs`, and tells the user whose they are.
-import { listKeptPods, mainContainerOf, unreadText } from '../../client/kept-logs.ts';
+import { latestFirst, listKeptPods, mainContainerOf, unreadText } from '../../client/kept-logs.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { KeptPod, KeptPodList } from '../../schemas/protocols/kept-logs.ts';
@@ -24,7 +24,7 @@ export function findDeleted(
   );
 }
 
-/** The logs of the newest pod, or with `--deleted` of all, oldest first. Throws `none` if there is no pod. */
+/** The logs of the latest pod, or with `--deleted` of all, in the order of deletion. Throws `none` without a pod. */
 export function deletedSources(request: LogRequest, list: KeptPodList, none: TroupeError): LogSource[] {
   const { session, target, flags } = request;
   const { pods, omitted } = list;
@@ -35,7 +35,7 @@ export function deletedSources(request: LogRequest, list: KeptPodList, none: Tro
   if (flags.deleted && omitted > 0) session.warn(`Found ${omitted} older deleted pods, which are left out`);
   if (!flags.deleted && pods.length > 1)
     session.warn(`Found ${pods.length + omitted} deleted pods, using the newest; --deleted prints all`);
-  const sources = (flags.deleted ? pods.toReversed() : pods.slice(0, 1)).flatMap((pod) => {
+  const sources = (flags.deleted ? pods.toReversed() : latestFirst(pods).slice(0, 1)).flatMap((pod) => {
     const names = flags.allContainers
       ? pod.containers.map(({ name }) => name)
       : [target.container ?? mainContainerOf(pod)];
@@ -62,11 +62,22 @@ export function mentionDeleted(session: Session, list: KeptPodList, isAwaited: b
   const unread = isAwaited && unreadText(list);
   if (unread) session.warn(unread);
   if (list.pods.length === 0) return;
-  const newest = `pod/${oneLine(list.pods[0]!.name)}`;
+  const newest = `pod/${oneLine(latestFirst(list.pods)[0]!.name)}`;
   const count = list.pods.length + list.omitted;
   const which =
     count > 1 ? `${count} deleted pods, of which ${newest} is the newest` : `the deleted ${newest}`;
   session.warn(`Use --deleted for the logs of ${which}`);
+}
+
+/** For a selector that matches no pod. Labels are not kept, so the example prefers a name that the selector has. */
+export async function mentionKept({ session, client, flags }: LogRequest): Promise<void> {
+  const { pods } = await listKeptPods(client, session.namespace, {}).catch(() => NO_PODS);
+  const targets = pods.map(({ name, owners }) => owners.at(-1) ?? { kind: 'Pod', name });
+  const words = flags.selector!.split(/[^\w.-]+/);
+  const example = targets.find(({ name }) => words.includes(name)) ?? targets[0];
+  if (!example) return;
+  const command = `troupe logs ${example.kind.toLowerCase()}/${example.name} --deleted -n ${session.namespace}`;
+  session.warn(oneLine(`A selector finds no deleted pods. Their logs are read by name, as in "${command}".`));
 }
 
 function noticeOf({ name, deletedAt, containers }: KeptPod, container: string, previous: boolean): string {

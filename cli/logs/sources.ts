@@ -2,6 +2,7 @@
 // or workload, or of every pod that a selector matches. If there is no such pod, it takes the newest deleted one. Uses
 // kubectl's error messages.
 import type { Client } from '../../client/index.ts';
+import { latestFirst } from '../../client/kept-logs.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -10,7 +11,7 @@ import { chooseContainer } from '../pods.ts';
 import { parseSelections } from '../resources.ts';
 import { parsePodRunningTimeout, rankSelectedPods, selectsPods } from '../services/pods.ts';
 import type { Session } from '../session.ts';
-import { deletedSources, findDeleted, mentionDeleted, NO_PODS } from './deleted.ts';
+import { deletedSources, findDeleted, mentionDeleted, mentionKept, NO_PODS } from './deleted.ts';
 import type { LogRequest, LogsFlags, LogTarget } from './options.ts';
 import type { LogSource } from './print.ts';
 import { isFinishedJob, PodSelection } from './selection.ts';
@@ -67,7 +68,10 @@ export async function findLogSources(
   const { session, client, target, flags } = request;
   if (!found) {
     const { pods } = await new PodSelection(client, session.namespace, flags.selector!).list();
-    if (pods.length === 0) session.warn(`No resources found in ${session.namespace} namespace.`);
+    if (pods.length === 0) {
+      session.warn(`No resources found in ${session.namespace} namespace.`);
+      await mentionKept(request);
+    }
     return pods.flatMap((pod) => sourcesOf(request, pod));
   }
   const isService = target.kind?.plural === 'services';
@@ -93,7 +97,7 @@ async function workloadSources(request: LogRequest, workload: KubeObject): Promi
   );
   const isCronJob = workload.kind === 'CronJob';
   const [newest] = pods.sort((a, b) => createdAt(b) - createdAt(a));
-  const [kept] = deleted.pods;
+  const [kept] = latestFirst(deleted.pods);
   const none = new TroupeError(
     'NOT_FOUND',
     `found no pod of ${describe(workload)}, nor the log of a deleted one`,

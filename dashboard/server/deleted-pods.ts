@@ -1,13 +1,19 @@
 // The deleted pods of a workload whose logs the nodes keep, with the last lines of one.
 import { buffer } from 'node:stream/consumers';
 import type { Client } from '../../client/index.ts';
-import { listKeptPods, replicaSetAtZero, tellingRunOf, unreadText } from '../../client/kept-logs.ts';
+import {
+  latestFirst,
+  listKeptPods,
+  newestReplicaSet,
+  tellingRunOf,
+  unreadText,
+} from '../../client/kept-logs.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { DeletedPods } from '../model/protocol.ts';
 
 const LIMITS = { tailLines: 200, limitBytes: 256 * 1024 };
 
-/** Without a `chosen` UID it shows the newest pod, and for a rejected release the newest pod of that. */
+/** Without a `chosen` UID it shows the latest pod, and for a rejected release the latest pod of that. */
 export async function deletedPodsOf(
   client: Client,
   { kind, metadata: { namespace = '', name, uid } }: KubeObject,
@@ -15,11 +21,12 @@ export async function deletedPodsOf(
 ): Promise<DeletedPods> {
   const list = await listKeptPods(client, namespace, { owner: { kind, name, uid } });
   const isAmbiguous = kind === 'Deployment' && list.pods.length > 1;
-  const rejected = isAmbiguous ? await replicaSetAtZero(client, namespace, name).catch(() => {}) : undefined;
+  const set = isAmbiguous ? await newestReplicaSet(client, namespace, name).catch(() => {}) : undefined;
+  const rejected = set?.spec?.replicas === 0 ? set.metadata : undefined;
   const pod =
     list.pods.find((one) => one.uid === chosen) ??
     list.pods.find(({ owners }) => owners.some((owner) => owner.uid === rejected?.uid)) ??
-    list.pods[0];
+    latestFirst(list.pods)[0];
   const pods = list.pods.map((one) => {
     const { container, exitCode } = tellingRunOf(one);
     return { name: one.name, uid: one.uid, deletedAtMs: one.deletedAt, container, exitCode };

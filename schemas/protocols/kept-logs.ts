@@ -62,7 +62,7 @@ export type KeptLogsRequest = t.TypeOf<typeof KeptLogsRequest>;
 
 export const KeptPods = t.type(
   {
-    pods: meta(t.array(KeptPod), 'Newest first.'),
+    pods: meta(t.array(KeptPod), 'The last deleted first.'),
     omitted: meta(t.number, 'The number of further pods that match.'),
   },
   'KeptPods',
@@ -94,7 +94,10 @@ export function hasFailed({ containers }: KeptPod): boolean {
   return containers.some(({ runs }) => runs.some(({ failedWith }) => failedWith !== undefined));
 }
 
-const newestFirst = (a: KeptPod, b: KeptPod) => b.createdAt - a.createdAt || b.deletedAt - a.deletedAt;
+/** Times of deletion are shown in seconds. Of pods that went together, the youngest comes first. */
+const secondOf = ({ deletedAt }: KeptPod) => Math.floor(deletedAt / 1_000);
+const newestFirst = (a: KeptPod, b: KeptPod) =>
+  secondOf(b) - secondOf(a) || b.createdAt - a.createdAt || b.deletedAt - a.deletedAt;
 
 /** Of too many pods, the newest get half of the list, and failed ones come first in the rest. */
 export function listOfKeptPods(all: readonly KeptPod[]): KeptPods {

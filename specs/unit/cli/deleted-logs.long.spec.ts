@@ -293,3 +293,22 @@ test('reading takes pods/log in the namespace, and a grant for one name reads no
   expect(await read('live', live!.metadata.uid!, 'kube-public')).toContain('is not kept');
   expect(await read('mine', live!.metadata.uid!)).toContain('is not kept');
 });
+
+test('a selector that matches no pod says how to read the deleted ones, if there are any', async () => {
+  await using cluster = await logCluster();
+  expect((await cluster.troupe('logs -l app=web')).err).toBe('No resources found in default namespace.\n');
+  await cluster.apply([workloadOf('Deployment', 'v1'), podOf('other', 'v2')]);
+  await cluster.remove('deployments', 'web');
+  await cluster.remove('pods', 'other');
+  const [, advice] = /"troupe (.*)"/.exec((await cluster.troupe('logs -l app=web')).err) ?? [];
+  expect(advice).toBe('logs deployment/web --deleted -n default');
+  expect((await cluster.troupe(advice!)).out).toBe('v1 started\n');
+});
+
+test('a CronJob shows its last run, also if an earlier one was deleted after it', async () => {
+  await using cluster = await logCluster();
+  await cluster.apply(cronJobOf('report', 'done'), 70_000);
+  await cluster.apply(cronJobOf('report', 'failing'), 80_000);
+  await cluster.remove('cronjobs', 'report');
+  expect((await cluster.troupe('logs cronjob/report')).out).toBe('no such table\n');
+});
