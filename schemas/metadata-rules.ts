@@ -1,10 +1,10 @@
 // Validates the metadata of every kind: names, labels, annotations, owner references and immutable fields.
 
+import { checkAnnotationPlaces } from './annotation-places.ts';
 import { child, type Findings } from './findings.ts';
 import type { Kind } from './kind.ts';
 import { labelErrors, labelValueErrors, qualifiedNameErrors, subdomainErrors } from './names.ts';
 import type { KubeObject, ObjectMeta } from './object.ts';
-import { checkAnnotationPlaces } from './workload/annotation-places.ts';
 
 const ANNOTATIONS_MAX_BYTES = 256 * 1024;
 export const NOT_NEGATIVE = 'must be greater than or equal to 0';

@@ -10,11 +10,7 @@ import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import { Findings } from '../../schemas/findings.ts';
 import { sameJson, stableText } from '../../schemas/json.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import {
-  type ConfigurationSource,
-  configurationSourcesOf,
-  configurationText,
-} from '../../schemas/pod/configuration.ts';
+import { type ConfigurationSource, configurationSourcesOf } from '../../schemas/pod/configuration.ts';
 import { secretKind } from '../../schemas/secret.ts';
 import { invalid } from '../../schemas/validate.ts';
 import type { PodTemplate } from '../../schemas/workload/pod-template.ts';
@@ -33,6 +29,8 @@ import { UNKNOWN_OUTCOME } from './create.ts';
 
 /** A write that was lost or refused is repeated after this time. */
 const RETRY_MS = 10_000;
+/** The objects that an Event names. */
+const MAX_NAMED = 5;
 
 type Workload = KubeObject<{ readonly template: PodTemplate }>;
 type Source = KubeObject & { readonly data?: unknown; readonly binaryData?: unknown };
@@ -104,6 +102,16 @@ export function observeConfiguration({
   return waitMs > 0 ? undefined : { type: 'configuration.changed', digest };
 }
 
+/** Such as `Secret "db" or ConfigMap "web"`. */
+function sourcesText(workload: Workload): string {
+  const all = sourcesOf(workload).map(
+    ({ plural, name }) => `${plural === 'secrets' ? 'Secret' : 'ConfigMap'} "${name}"`,
+  );
+  const names = [...new Set(all)];
+  const more = names.splice(MAX_NAMED).length;
+  return [...names, ...(more > 0 ? [`${more} more`] : [])].join(' or ');
+}
+
 export const restartPods: PerformEffect = async ({ digest }: { digest: string }, scope) => {
   const { view, uid, object } = scope;
   const at = scope.world.clock.now();
@@ -111,7 +119,7 @@ export const restartPods: PerformEffect = async ({ digest }: { digest: string },
   for (const [key, last] of recent) if (last.at + RETRY_MS <= at) recent.delete(key);
   attempts.set(view, recent.set(uid, { digest, at }));
   const template = { metadata: { annotations: { [CONFIGURATION_DIGEST]: digest } } };
-  const what = `the pod template for a change of ${configurationText((object as Workload).spec!.template.spec)}`;
+  const what = `the pod template for a change of ${sourcesText(object as Workload)}`;
   try {
     const body = { metadata: { uid }, spec: { template } };
     const written = (await scope.ask(scope.self, { type: 'object.patch', body })) as Workload;

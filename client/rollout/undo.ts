@@ -2,7 +2,6 @@
 // Pure.
 import { sameJson } from '../../schemas/json.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { configurationText } from '../../schemas/pod/configuration.ts';
 import type { Deployment } from '../../schemas/workload/deployment.ts';
 import type { PodTemplate } from '../../schemas/workload/pod-template.ts';
 import {
@@ -26,7 +25,7 @@ export function rolledBack(workload: KubeObject, { number, template, object }: W
     return result;
   throw new RolloutError(
     `revision ${number} of ${workload.kind.toLowerCase()} "${workload.metadata.name}" has the current pod template, ` +
-      `and a rollback restores no values: restore the value in ${configurationText(template.spec)}`,
+      'and a rollback restores no values: restore the value in the Secret or ConfigMap that has changed',
   );
 }
 

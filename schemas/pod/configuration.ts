@@ -39,15 +39,3 @@ export function configurationSourcesOf(spec: PodSpec): ConfigurationSource[] {
   }
   return sources;
 }
-
-const MAX_NAMED = 5;
-
-/** Such as `Secret "db" or ConfigMap "web"`. */
-export function configurationText(spec: PodSpec): string {
-  const all = configurationSourcesOf(spec).map(
-    ({ plural, name }) => `${plural === 'secrets' ? 'Secret' : 'ConfigMap'} "${name}"`,
-  );
-  const names = [...new Set(all)];
-  const more = names.splice(MAX_NAMED).length;
-  return [...names, ...(more > 0 ? [`${more} more`] : [])].join(' or ');
-}

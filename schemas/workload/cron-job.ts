@@ -1,6 +1,7 @@
 // The CronJob kind, batch/v1, which runs Jobs on a schedule.
 
 import type * as t from 'io-ts';
+import { checkAnnotationPlaces } from '../annotation-places.ts';
 import { age, name } from '../columns/column.ts';
 import { WORKLOAD_COLUMNS } from '../columns/workloads.ts';
 import type { Findings } from '../findings.ts';
@@ -11,7 +12,6 @@ import { type KubeObject, objectOf, templateMeta } from '../object.ts';
 import { objectReference } from '../references.ts';
 import { choice, flag, int32, int64, text, time } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
-import { checkAnnotationPlaces } from './annotation-places.ts';
 import { checkJobSpec, setJobTemplateDefaults } from './job-rules.ts';
 import { jobSpec } from './job-spec.ts';
 import { checkSchedule, isTimeZone } from './schedule.ts';

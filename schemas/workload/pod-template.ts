@@ -2,6 +2,7 @@
 // run indefinitely.
 
 import type * as t from 'io-ts';
+import { checkAnnotationPlaces } from '../annotation-places.ts';
 import { describeChanges } from '../changes.ts';
 import { Findings } from '../findings.ts';
 import { meta } from '../meta.ts';
@@ -15,7 +16,6 @@ import { type LabelSelector, labelSelector } from '../references.ts';
 import { int32, int64 } from '../scalars.ts';
 import { checkLabelSelector, matches, selectorOf } from '../selector.ts';
 import { struct } from '../shape.ts';
-import { checkAnnotationPlaces } from './annotation-places.ts';
 
 export const podTemplate = meta(
   struct(

@@ -1,6 +1,7 @@
 // The ReplicaSet kind, apps/v1, which maintains a number of pods from one template.
 
 import type * as t from 'io-ts';
+import { checkAnnotationPlaces } from '../annotation-places.ts';
 import { age, name } from '../columns/column.ts';
 import { WORKLOAD_COLUMNS } from '../columns/workloads.ts';
 import type { Kind } from '../kind.ts';
@@ -9,7 +10,6 @@ import { meta } from '../meta.ts';
 import { type KubeObject, objectOf } from '../object.ts';
 import { choice, int32, text, time } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
-import { checkAnnotationPlaces } from './annotation-places.ts';
 import {
   checkReplicated,
   checkSelectorUnchanged,

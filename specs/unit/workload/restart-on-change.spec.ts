@@ -151,7 +151,7 @@ test.each([
     await apply(secret('two'));
     await expect(run(rollout.undo())).rejects.toMatchObject({
       code: 'INVALID',
-      message: expect.stringMatching(/revision 1 .* restore the value in Secret "db"/),
+      message: expect.stringMatching(/revision 1 .* restore the value in the Secret/),
     });
     await apply(using({ ...FROM_SECRET, hostname: 'other' }, workload));
     expect((await run(rollout.undo(1))).spec.template.spec.hostname).toBeUndefined();

@@ -1,7 +1,7 @@
 // Refuses the annotations of workloads in places where they would have no effect. Pure.
-import type { Findings } from '../findings.ts';
-import { TRIAL } from '../trial-annotation.ts';
-import { RESTART_ON_CHANGE } from './well-known-keys.ts';
+import type { Findings } from './findings.ts';
+import { TRIAL } from './trial-annotation.ts';
+import { RESTART_ON_CHANGE } from './workload/well-known-keys.ts';
 
 /** A workload copies its annotations to its ReplicaSets or ControllerRevisions. */
 const PLACES = [
