@@ -4,6 +4,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 import type { Container } from '../../schemas/pod/container.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { Service } from '../../schemas/service/kind.ts';
+import { trialMsOf } from '../../schemas/workload/trial.ts';
 import { pathOf } from '../engine/objects.ts';
 import type { ClusterSnapshot, ReplayFile, Seed, SimResult } from '../engine/result.ts';
 import { parseScenario } from '../scenarios/parse.ts';
@@ -182,7 +183,7 @@ export class Trials {
 export const objectName = ({ kind, namespace, name }: Workload): string => `${kind}/${namespace}/${name}`;
 export const targetOf = ({ kind, namespace, name }: Workload) => ({ kind, namespace, name });
 
-/** Long enough to replace the workload's pods one by one. */
+/** Long enough to replace the workload's pods one by one, after the trial of a release. */
 export function patienceFor(workload: Workload, trials: Trials, pods = workload.replicas): string {
   const { object, pod } = workload;
   const delays = containerFields(workload).map(
@@ -193,6 +194,7 @@ export function patienceFor(workload: Workload, trials: Trials, pods = workload.
       (trials.configured(workload, container).startTimeMs ?? 0) / 1_000,
   );
   const waitSeconds = Number(object.spec?.minReadySeconds ?? 0) + (pod.terminationGracePeriodSeconds ?? 30);
-  const perPod = delays.reduce((sum, seconds) => sum + seconds, waitSeconds + 60);
-  return `${Math.min(600, 2 + Math.ceil((pods * perPod) / 60))}m`;
+  const perPod = delays.reduce((sum, delay) => sum + delay, waitSeconds + 60);
+  const seconds = (trialMsOf(object) ?? 0) / 1_000 + pods * perPod;
+  return `${Math.min(600, 2 + Math.ceil(seconds / 60))}m`;
 }

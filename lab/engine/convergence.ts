@@ -1,7 +1,9 @@
 // Decides whether a cluster has converged: every object has reached its desired state, and nodes run only the pods
 // bound to them.
+import { findCondition } from '../../schemas/conditions.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { TRIAL_CONDITION } from '../../schemas/trial-annotation.ts';
 import type { Problem } from './check.ts';
 import { hasCondition, type KindsByName, labelOf, type ObjectIndex } from './objects.ts';
 import { serviceSelector } from './service-ports.ts';
@@ -20,12 +22,16 @@ interface RolloutSpec {
   };
 }
 
-const replicated: Rule<ReplicatedWorkload> = ({ metadata, spec, status }) => {
-  const { observedGeneration = 0, replicas = 0, readyReplicas = 0 } = status ?? {};
-  if (observedGeneration < metadata.generation!) return 'has not observed its latest spec';
+const scaled: Rule<ReplicatedWorkload> = ({ spec, status }) => {
+  const { replicas = 0, readyReplicas = 0 } = status ?? {};
   const isScaled = replicas === spec!.replicas && readyReplicas === replicas;
   return !isScaled && `has ${replicas} pods, ${readyReplicas} of them ready, but wants ${spec!.replicas}`;
 };
+
+const replicated: Rule<ReplicatedWorkload> = (object, state) =>
+  (object.status?.observedGeneration ?? 0) < object.metadata.generation!
+    ? 'has not observed its latest spec'
+    : scaled(object, state);
 
 function outdated(spec: RolloutSpec, desired: number, updated = 0): string | false {
   const { type, rollingUpdate } = spec.updateStrategy ?? {};
@@ -36,11 +42,19 @@ function outdated(spec: RolloutSpec, desired: number, updated = 0): string | fal
 const rolledOut: Rule<KindsByName['Deployment' | 'StatefulSet']> = (object, state) =>
   replicated(object, state) || outdated(object.spec!, object.spec!.replicas!, object.status?.updatedReplicas);
 
+/** The counts do not show a trial at zero replicas, and `observedGeneration` can stay behind until the verdict. */
+const released: Rule<KindsByName['Deployment']> = (deployment, state) => {
+  const trial = findCondition(deployment.status?.conditions, TRIAL_CONDITION);
+  if (!trial || trial.status === 'True') return rolledOut(deployment, state);
+  if (trial.status === 'False') return `has a rejected release: ${trial.message}`;
+  return deployment.spec!.paused ? scaled(deployment, state) : `has a release on trial: ${trial.message}`;
+};
+
 /** Causes come before their consequences, because only the first problem is reported. */
 const RULES: { readonly [Name in keyof KindsByName]?: Rule<KindsByName[Name]> } = {
   Node: (node) => !hasCondition(node, 'Ready') && 'is not Ready',
   Pod: (pod, state) => podProblem(pod, state),
-  Deployment: rolledOut,
+  Deployment: released,
   StatefulSet: rolledOut,
   ReplicaSet: replicated,
   ReplicationController: replicated,

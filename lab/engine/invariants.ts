@@ -97,6 +97,12 @@ function podLabels(state: ClusterState, filter: StateFilter): string[] {
   return state.list('Pod', filter).map(labelOf);
 }
 
+/** True for the pod that a Deployment at zero starts for a trial, which nobody counts on to stay. */
+function isAtZero(pod: KubeObject, objects: ObjectIndex): boolean {
+  const [, above] = objects.controllersOf(pod);
+  return above?.kind === 'Deployment' && above.spec?.replicas === 0;
+}
+
 /**
  * Without a name, it covers each Service with a selector: at once if it is misconfigured, and otherwise from the first
  * time that it is available. `later` are the objects that steps will apply.
@@ -112,12 +118,15 @@ function serviceAvailable(
     (named ? [named] : objects.list('Service').filter(serviceSelector).map(pathOf)).flatMap((name) => {
       if (except.includes(name)) return [];
       const isAvailable = state.isAvailable(name);
-      if (isAvailable) covered.add(name);
       const service = objects.get('Service', name)?.object;
+      const filter = service && { namespace: service.metadata.namespace, selector: serviceSelector(service) };
+      if (isAvailable && !covered.has(name)) {
+        const pods = state.list('Pod', filter);
+        if (pods.length === 0 || !pods.every((pod) => isAtZero(pod, objects))) covered.add(name);
+      }
       const mistake = service && misconfigurationOf(service, world, later);
       if (!mistake && (isAvailable || !covered.has(name))) return [];
       const subject = `Service ${name}`;
-      const filter = service && { namespace: service.metadata.namespace, selector: serviceSelector(service) };
       const message = `${subject} ${service ? (mistake ?? 'has no ready endpoint that serves') : 'does not exist'}`;
       const related = [subject, ...(filter ? podLabels(state, filter) : [])];
       return withName('unavailable', { subject, message, related });
@@ -142,7 +151,7 @@ function disruptionBudgets(objects: ObjectIndex): Problems {
       const subject = labelOf(budget);
       const selector = formatSelector(orThrow(selectorOf(budget.spec.selector)));
       const filter = { namespace: budget.metadata.namespace, selector };
-      const healthy = state.readyPods(filter).length;
+      const healthy = state.readyPods(filter).filter((pod) => !isAtZero(pod, objects)).length;
       const hasDropped = healthy < (healthyBefore.get(subject) ?? 0);
       healthyBefore.set(subject, healthy);
       if (!hasDropped) return [];

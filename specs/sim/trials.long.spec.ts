@@ -1,7 +1,9 @@
-// 500 rollouts with trials, in which hosts crash. `SEED=7 npx jest specs/sim/trials.long` runs the 50 of one seed.
+// 500 rollouts with trials, in which hosts crash.
+// `SEED=7 npx jest specs/sim/trials.long` runs the 50 of one seed, and `SEED=7,8` those of two.
 import { type Rollout, simulateTrials } from '../support/trial-simulation.ts';
 
-const SEEDS = process.env.SEED ? [Number(process.env.SEED)] : Array.from({ length: 10 }, (_, seed) => seed);
+const { SEED } = process.env;
+const SEEDS = SEED ? SEED.split(',').map(Number) : Array.from({ length: 10 }, (_, seed) => seed);
 
 test('at least 99% of the bad releases are rejected, and at most 1% of the sound ones', async () => {
   const rollouts: Rollout[] = [];

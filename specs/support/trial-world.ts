@@ -136,6 +136,8 @@ export class TrialWorld {
   cluster!: Cluster;
   readonly traffic = new Map<string, Traffic>();
   readonly random: Random;
+  /** The behaviour of every pod that starts from now on, as if it came from a Secret. */
+  startsAs: Partial<Release> = {};
 
   private constructor(seed: number) {
     this.random = seededRandom(`trials ${seed}`);
@@ -178,7 +180,7 @@ export class TrialWorld {
   private run(name: string, release: Release) {
     const traffic = this.traffic.get(name)!;
     traffic.advance(this.now);
-    const pod = new ModelPod(release, this.now);
+    const pod = new ModelPod({ ...release, ...this.startsAs }, this.now);
     traffic.pods.push(pod);
     return {
       traffic: (now: number) => traffic.countsOf(pod, now),

@@ -1,6 +1,8 @@
 // Rolls out a new version of a workload: on an ordinary cluster, on a small one, on a full one, and with a slow start.
 
 import type { Container } from '../../../schemas/pod/container.ts';
+import { TRIAL } from '../../../schemas/trial-annotation.ts';
+import { trialMsOf } from '../../../schemas/workload/trial.ts';
 import { knownPorts } from '../../engine/service-ports.ts';
 import { pluralize } from '../../reports/report.ts';
 import type { StepSpec } from '../../scenarios/spec.ts';
@@ -47,6 +49,16 @@ const strategyEdit = ({ label }: Workload, value: object): Edit[] => [
   { object: label, path: 'spec.strategy', value },
 ];
 
+const hasTrial = ({ object }: Workload): boolean => trialMsOf(object) !== undefined;
+
+/** A trial needs one more pod, so a strategy without one is refused beside its annotation. */
+function withoutSurge(workload: Workload, strategy: object, advice: string) {
+  const edits = strategyEdit(workload, strategy);
+  if (!hasTrial(workload)) return { advice, edits };
+  const removal = { object: workload.label, path: `metadata.annotations[${TRIAL}]` };
+  return { advice: `${advice}, without a trial`, edits: [...edits, removal] };
+}
+
 export const rollout: Experiment = {
   name: 'rollout',
   isPlanned: true,
@@ -85,12 +97,15 @@ export function stalled(run: Run, workload: Workload): Observation {
   const waits = 'The old pod stays until the new one is ready';
   if (diagnosis.id === 'rwo-volume-conflict') {
     const reason = `${waits}, and the new one waits for its ReadWriteOnce volume: ${cause.message}`;
-    const edits = strategyEdit(workload, { type: 'Recreate' });
+    const remedy = withoutSurge(workload, { type: 'Recreate' }, 'Stop the old pod first');
     const unverifiable = 'The rollout then finishes, but no pod serves between the old and the new one';
-    return { ...atStrategy, cause: reason, advice: 'Stop the old pod first', edits, unverifiable };
+    return { ...atStrategy, cause: reason, ...remedy, unverifiable };
   }
-  const edits = strategyEdit(workload, REPLACE_FIRST);
-  const advice = 'Let an old pod leave before its replacement starts';
+  const { advice, edits } = withoutSurge(
+    workload,
+    REPLACE_FIRST,
+    'Let an old pod leave before its replacement starts',
+  );
   if (diagnosis.id === 'quota-exceeded')
     return { ...atStrategy, advice: `${advice}, or raise the quota`, edits };
   if (diagnosis.id !== 'unschedulable' || !needsOwnNode(workload)) return base;
@@ -197,9 +212,10 @@ export const smallClusterRollout: Experiment = {
 
 export const fullClusterRollout: Experiment = {
   name: 'rollout-full-cluster',
-  // An explicit `maxUnavailable` is a choice between waiting and running with fewer pods.
+  // An explicit `maxUnavailable` is a choice between waiting and running with fewer pods. A trial always waits.
   appliesTo: (workload) =>
     surges(workload) &&
+    !hasTrial(workload) &&
     workload.replicas > 1 &&
     valueAt(workload.object, 'spec.strategy.rollingUpdate.maxUnavailable') === undefined &&
     containerFields(workload).some(

@@ -2,71 +2,26 @@
 import { servingTemplate } from '../../../actors/workload/autoscaler/target.ts';
 import { causeText } from '../../../client/causes.ts';
 import { eventMessages } from '../../support/policy-cluster.ts';
-import { type Load, type Release, TRIED, TrialWorld, trialOf } from '../../support/trial-world.ts';
-
-const SERVICE = { rate: 40 };
-const WORKER = { rate: 40, isWorker: true };
-const BAD = { name: 'v2', fails: 1 };
-const SOUND = { name: 'v2' };
-
-let world: TrialWorld;
-beforeEach(async () => {
-  world = await TrialWorld.start(1, expect.getState().currentTestName!.includes('hosts') ? 2 : 1);
-});
-afterEach(() => world.cluster.close());
-
-const web = () => world.cluster.resource('deployments').ref('web');
-const rollout = () => web().rollout;
-const advance = (seconds: number) => world.cluster.advance(seconds * 1_000);
-const patch = (spec: object) => world.cluster.patch('deployments', 'web', { spec });
-const release = (one: Release, spec?: object) => world.release('web', one, spec);
-const trial = async () => trialOf(await web().get());
-const releaseOf = (spec: any) => JSON.parse(spec.containers[0].args[1]).name;
-
-/** The release of each pod, including those that terminate. */
-async function pods(): Promise<string> {
-  const { items } = await world.cluster.resource('pods').list();
-  return items
-    .map(({ spec }) => releaseOf(spec))
-    .sort()
-    .join(' ');
-}
-
-async function deploy(load: Load = SERVICE, spec?: object, annotations?: Record<string, string>) {
-  await world.deploy('web', load, spec, annotations);
-  await advance(3);
-}
-
-/** Advances until the trial has a verdict. */
-async function verdict(maxSeconds = 200) {
-  const startedAt = world.now;
-  do await advance(1);
-  while ((await trial())?.status === 'Unknown' && world.now - startedAt < maxSeconds * 1_000);
-  return { ...(await trial())!, seconds: (world.now - startedAt) / 1_000 };
-}
-
-/** What `kubectl rollout status` concludes from the status. */
-async function kubectlStatus(): Promise<string> {
-  const { metadata, spec, status = {} } = await web().get();
-  const { observedGeneration = 0, replicas = 0, updatedReplicas = 0, availableReplicas = 0 } = status;
-  if (metadata.generation! > observedGeneration) return 'waiting';
-  const progressing = status.conditions?.find(({ type }) => type === 'Progressing');
-  if (progressing?.reason === 'ProgressDeadlineExceeded') return 'failed';
-  const isDone =
-    updatedReplicas >= Math.max(spec!.replicas!, replicas) && availableReplicas >= updatedReplicas;
-  return isDone ? 'done' : 'waiting';
-}
-
-/** The distinct conclusions of kubectl, in order, looking every 100 ms. */
-async function kubectlStatuses(seconds: number): Promise<string[]> {
-  const seen: string[] = [];
-  for (let step = 0; step < seconds * 10; step += 1) {
-    const status = await kubectlStatus();
-    if (seen.at(-1) !== status) seen.push(status);
-    await world.cluster.advance(100);
-  }
-  return seen;
-}
+import {
+  advance,
+  BAD,
+  deploy,
+  kubectlStatus,
+  kubectlStatuses,
+  patch,
+  pods,
+  release,
+  releaseOf,
+  rollout,
+  SERVICE,
+  SOUND,
+  trial,
+  verdict,
+  WORKER,
+  web,
+  world,
+} from '../../support/trial-steps.ts';
+import { type Load, TRIED } from '../../support/trial-world.ts';
 
 describe('a release is rejected', () => {
   test.each([

@@ -35,6 +35,8 @@ export interface Comparison {
   /** The counts at the last reading, by the UID of the pod. */
   readonly pods: Readonly<Record<string, PodWork>>;
   readonly total: Sides<Outcomes>;
+  /** The outcomes of the old pods while the new pod has been serving. */
+  readonly beside: Outcomes;
   /** The outcomes that `evidence` does not have yet. */
   readonly period: Sides<Outcomes>;
   /** For each of `FAILING_SHARES`. */
@@ -65,6 +67,7 @@ type Tested = Pick<Comparison, 'period' | 'evidence' | 'usual' | 'successes'>;
 export const NO_COMPARISON: Comparison = {
   pods: {},
   total: { fresh: NO_OUTCOMES, old: NO_OUTCOMES },
+  beside: NO_OUTCOMES,
   period: { fresh: NO_OUTCOMES, old: NO_OUTCOMES },
   evidence: FAILING_SHARES.map(() => 0),
   usual: NO_OUTCOMES,
@@ -132,6 +135,7 @@ export function compare(
     pods,
     ...(waiting > 0 && { silence: { work: waiting, ms: silentMs, isUnproven: open.fresh === 0 } }),
     total,
+    beside: isComparable ? plus(before.beside, old) : before.beside,
     ...(isComparable ? withPeriod(tested, { fresh, old }) : tested),
     open,
     busyMs,
@@ -184,13 +188,13 @@ export interface Assessment {
 
 /** With `isFinal`, the trial has had its time, so less evidence is enough. */
 export function assess(comparison: Comparison, isFinal: boolean): Assessment {
-  const { total, open, missed, patienceMs, busyMs, silence } = comparison;
+  const { total, beside, open, missed, patienceMs, busyMs, silence } = comparison;
   // The old pods get half the time, so that they are overdue first when a dependency is slow.
   const overdue = overdueOf(comparison, 'fresh', patienceMs);
   const lateness = totalEvidence(overdue, overdueOf(comparison, 'old', patienceMs / 2));
   // Old pods with little or no work must not excuse a pod that fails its own.
-  const scale = Math.max(1, ENOUGH_WORK / Math.max(1, total.old.done));
-  const old = { done: Math.max(ENOUGH_WORK, total.old.done), failed: total.old.failed * scale };
+  const scale = Math.max(1, ENOUGH_WORK / Math.max(1, beside.done));
+  const old = { done: Math.max(ENOUGH_WORK, beside.done), failed: beside.failed * scale };
   const overall = totalEvidence(total.fresh, old);
   const failing = Math.max(...comparison.evidence);
   const level = isFinal ? EVIDENCE.final : EVIDENCE.clear;

@@ -82,7 +82,7 @@ export function planTrial(before: TrialContext, observed: DeploymentObserved, at
   const current = last?.template === template ? last : undefined;
   if (current?.verdict?.isPassed) return { ...lists, trial: current };
   if (template === completedTemplate || accepted.includes(template)) return lists;
-  const trial = continued(current, before.object, observed) ?? begun(before.object, observed, lists);
+  const trial = continued(current, before.object, observed) ?? begun(before, observed, lists);
   return { ...lists, ...(trial && { trial: withRun(trial, before.object, observed, at) }) };
 }
 
@@ -98,12 +98,14 @@ function continued(
   return isAsked && canServe ? trial : undefined;
 }
 
-function begun(deployment: Deployment, observed: DeploymentObserved, lists: TrialPlan): Trial | undefined {
+function begun(before: TrialContext, observed: DeploymentObserved, lists: TrialPlan): Trial | undefined {
+  const { object: deployment, discarded = [] } = before;
   const { template, sets, scalesToZero } = observed;
   const stable = stableSet(sets, lists)?.name;
   const judgesWork = stable !== undefined && trialMsOf(deployment) !== undefined;
-  // An annotation that is added during a rollout applies to the next one.
-  const isRollingOut = sets.some(({ isNew, specReplicas }) => isNew && specReplicas > 0);
+  // An annotation that is added during a rollout applies to the next one. The pod of an earlier trial is no rollout.
+  const isRollingOut =
+    !discarded.includes(template) && sets.some(({ isNew, specReplicas }) => isNew && specReplicas > 0);
   const isDue = deployment.spec!.replicas === 0 ? scalesToZero : judgesWork && !isRollingOut;
   return isDue ? { template, judgesWork, ...(stable !== undefined && { stable }) } : undefined;
 }
