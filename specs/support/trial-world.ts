@@ -27,6 +27,8 @@ export interface Load {
   readonly takesMs?: number;
   /** The share of the work that fails in any release. */
   readonly fails?: number;
+  /** The share that any release refuses. */
+  readonly refuses?: number;
   /** The most messages that a worker holds. */
   readonly batch?: number;
 }
@@ -123,7 +125,7 @@ export class Traffic {
       pod.open -= 1;
       pod.counts.done += 1;
       pod.counts.failed += Number(hasFailed);
-      pod.counts.refused += Number(!hasFailed && random.next() < (release.refuses ?? 0));
+      pod.counts.refused += Number(!hasFailed && random.next() < (release.refuses ?? this.load.refuses ?? 0));
       if (hasFailed) redeliver(endsAt + 200);
       if (this.backlog.length > 0) this.deliver(endsAt, this.backlog.shift()!);
     });

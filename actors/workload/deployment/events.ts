@@ -65,6 +65,7 @@ const PodWork = t.type(
     isServing: meta(t.boolean, 'It has subscribed or pulled.'),
     done: meta(t.number, 'Replies, acks, naks and terms.'),
     failed: meta(t.number, 'Those of them that are its failures.'),
+    refused: meta(t.number, 'Those of them that blame the caller, with a code from 400 to 499.'),
     first: meta(t.number, 'Requests, and deliveries that are not redeliveries.'),
     open: meta(t.number, 'Work that it has received and not ended.'),
     unproven: meta(

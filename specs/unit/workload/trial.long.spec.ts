@@ -31,6 +31,7 @@ describe('a release is rejected', () => {
     ['a worker that acknowledges nothing', WORKER, { hangs: 1 }, 'WorkUnanswered'],
     ['a worker that hangs on its one message', { ...WORKER, batch: 1 }, { hangs: 1 }, 'WorkUnanswered'],
     ['a service whose old pods fail 40%', { ...SERVICE, fails: 0.4 }, { fails: 1 }, 'WorkFailed'],
+    ['a service that answers only 404', SERVICE, { refuses: 1 }, 'WorkFailed'],
     ['a crash', SERVICE, { crashesAfterMs: 2_000 }, 'PodCrashed'],
   ])('within 10 s, although it ignores SIGTERM: %s', async (_what, load, behaviour, reason) => {
     await deploy(load);
@@ -54,6 +55,14 @@ describe('a release is rejected', () => {
     await advance(30);
     await release({ name: 'v2', ...behaviour });
     expect(await verdict()).toMatchObject({ status: 'False', reason });
+  });
+
+  test.each([false, true])('if an outage hides it until the progress deadline (hangs: %s)', async (hangs) => {
+    await deploy(SERVICE, { progressDeadlineSeconds: 90 }, { 'troupe.dev/trial': '10s' });
+    world.traffic.get('web')!.outage = { from: world.now, until: world.now + 1e6, hangs };
+    await release(BAD);
+    const { seconds, ...condition } = await verdict();
+    expect([condition, seconds > 89]).toMatchObject([{ status: 'False', reason: 'NoSuccess' }, true]);
   });
 
   test('for what it fails before it is ready', async () => {
@@ -138,7 +147,7 @@ describe('a release is rejected', () => {
 describe('a release passes', () => {
   test.each([
     ['steady traffic', SERVICE, {}, 33],
-    ['errors of its callers', SERVICE, { refuses: 1 }, 33],
+    ['errors of its callers on both sides', { ...SERVICE, refuses: 0.3 }, {}, 60],
     ['a slow start', SERVICE, { subscribesAfterMs: 20_000 }, 33],
     ['a service that is slow on both sides', { rate: 8, takesMs: 10_000 }, {}, 153],
     ['a worker that is slow on both sides', { ...WORKER, rate: 1, takesMs: 20_000, batch: 10 }, {}, 163],
@@ -158,6 +167,22 @@ describe('a release passes', () => {
     world.traffic.get('web')!.outage = { from: world.now + 5_000, until: world.now + 25_000, hangs };
     await release(SOUND);
     expect(await verdict()).toMatchObject({ status: 'True' });
+  });
+
+  test('after an outage that outlasts five times its trial', async () => {
+    await deploy(SERVICE, {}, { 'troupe.dev/trial': '10s' });
+    world.traffic.get('web')!.outage = { from: world.now, until: world.now + 80_000 };
+    await release(SOUND);
+    const { status, seconds } = await verdict();
+    expect([status, seconds > 79]).toEqual(['True', true]);
+  });
+
+  test('in its usual time, if it mends what the old pods fail', async () => {
+    world.startsAs = { fails: 1 };
+    await deploy();
+    world.startsAs = {};
+    await release(SOUND);
+    expect(await verdict(33)).toMatchObject({ status: 'True' });
   });
 
   test('without traffic, and says so', async () => {

@@ -43,7 +43,7 @@ export interface Comparison {
   readonly evidence: readonly number[];
   /** The last outcomes of the old pods. */
   readonly usual: Outcomes;
-  /** The new pod's successes since the old pods last failed most of their work, which hides a bad release. */
+  /** The new pod's successes since it last failed while the old pods failed most, which hides a bad release. */
   readonly successes: number;
   /** The work that the new pod has open, and by how much that of the old pods has grown. */
   readonly open: Sides<number>;
@@ -85,13 +85,16 @@ function plus(left: Outcomes, right: Outcomes): Outcomes {
   return { done: left.done + right.done, failed: left.failed + right.failed };
 }
 
-/** What the pods have done between two readings. */
-function growthOf(pairs: readonly (readonly [now: PodWork, before: PodWork | undefined])[]) {
-  const sum = (field: 'done' | 'failed' | 'first' | 'open' | 'heard') =>
+/** What the pods have done between two readings. With `isCompared`, the replies that blame the caller are failures. */
+function growthOf(
+  pairs: readonly (readonly [now: PodWork, before: PodWork | undefined])[],
+  isCompared: boolean,
+) {
+  const sum = (field: 'done' | 'failed' | 'refused' | 'first' | 'open' | 'heard') =>
     pairs.reduce((total, [now, before]) => total + now[field] - (before?.[field] ?? 0), 0);
   return {
     done: sum('done'),
-    failed: sum('failed'),
+    failed: sum('failed') + (isCompared ? sum('refused') : 0),
     first: sum('first'),
     open: sum('open'),
     heard: sum('heard'),
@@ -99,8 +102,8 @@ function growthOf(pairs: readonly (readonly [now: PodWork, before: PodWork | und
 }
 
 /** The new pod's work, without the failures that can only be of redeliveries: other pods have failed those too. */
-function ownWork(now: PodWork, before: PodWork | undefined) {
-  const growth = growthOf([[now, before]]);
+function ownWork(now: PodWork, before: PodWork | undefined, isCompared: boolean) {
+  const growth = growthOf([[now, before]], isCompared);
   const held = before ? before.open + before.unproven : 0;
   const inherited = Math.max(0, growth.failed - growth.first - held);
   return { ...growth, done: growth.done - inherited, failed: growth.failed - inherited, inherited };
@@ -117,8 +120,12 @@ export function compare(
   const last = (one: string) => (before.pods[one]?.since === pods[one]!.since ? before.pods[one] : undefined);
   const oldUids = Object.keys(pods).filter((one) => one !== uid);
   const known = oldUids.filter(last);
-  const fresh = ownWork(pods[uid]!, last(uid));
-  const old = growthOf(known.map((one) => [pods[one]!, last(one)]));
+  // Callers' mistakes reach both sides alike, so only old pods can show that a release refuses too much.
+  const fresh = ownWork(pods[uid]!, last(uid), known.length > 0);
+  const old = growthOf(
+    known.map((one) => [pods[one]!, last(one)]),
+    true,
+  );
   const total = { fresh: plus(before.total.fresh, fresh), old: plus(before.total.old, old) };
   const open = { fresh: pods[uid]!.open, old: before.open.old + old.open };
   const busyMs = before.busyMs + (old.done > 0 ? Math.min(elapsedMs, MAX_STEP_MS) : 0);
@@ -157,7 +164,7 @@ function withPeriod(before: Tested, added: Sides<Outcomes>): Tested {
   const { done, failed } = plus(before.usual, old);
   const scale = Math.min(1, USUAL_WORK / done);
   const usual = { done: done * scale, failed: failed * scale };
-  const isOutage = failed > done / 2;
+  const isOutage = failed > done / 2 && fresh.failed > 0;
   const successes = isOutage ? 0 : before.successes + fresh.done - fresh.failed;
   return { period: NO_COMPARISON.period, evidence, usual, successes };
 }
@@ -225,6 +232,13 @@ export function assess(comparison: Comparison, isFinal: boolean): Assessment {
   const isSuspect = Math.max(failing, overall, lateness) >= EVIDENCE.doubt;
   const isQuiet = missed >= HUNG_WORK || (missed > 0 && total.fresh.done + comparison.heard === 0);
   return { isInDoubt: (hasWork && isShort) || isQuiet || silence !== undefined, isSuspect };
+}
+
+/** The new pod has had work, and has failed or left all of it. */
+export function hasNoSuccess({ total: { fresh }, silence, patienceMs }: Comparison): boolean {
+  return silence
+    ? !silence.isUnproven && silence.ms >= patienceMs
+    : fresh.done > 0 && fresh.done === fresh.failed;
 }
 
 export function hasTraffic({ total, open, heard, missed }: Comparison): boolean {

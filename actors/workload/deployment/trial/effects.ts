@@ -71,7 +71,8 @@ function summaryOf(pod: Pod): NonNullable<TrialRead['pod']> {
       (one.state?.terminated && (one.state.terminated.exitCode || containerStatuses.includes(one))),
   );
   const exit = crashed?.state?.terminated ?? crashed?.lastState?.terminated;
-  const ended = exit ? `exited with ${exit.exitCode} (${exit.reason ?? 'Error'})` : 'was restarted';
+  const why = exit?.exitCode === 0 ? ', but must keep running' : ` (${exit?.reason ?? 'Error'})`;
+  const ended = exit ? `exited with ${exit.exitCode}${why}` : 'was restarted';
   const cause =
     all.find(({ state }) => state?.waiting?.message)?.state?.waiting ??
     findCondition(conditions, 'PodScheduled', 'False') ??

@@ -1,9 +1,10 @@
 // Applies a reading of a trial's pod, and decides whether the release has passed or is rejected. Pure.
 import { shortDuration } from '../../../../schemas/time.ts';
+import { TRIAL } from '../../../../schemas/trial-annotation.ts';
 import type { Deployment } from '../../../../schemas/workload/deployment.ts';
 import { trialMsOf } from '../../../../schemas/workload/trial.ts';
 import type { TrialRead } from '../events.ts';
-import { assess, compare, figuresOf, hasTraffic, NO_COMPARISON } from './comparison.ts';
+import { assess, compare, figuresOf, hasNoSuccess, hasTraffic, NO_COMPARISON } from './comparison.ts';
 import { type Trial, type TrialRun, type Verdict, withVerdict } from './trial.ts';
 
 export const READING_INTERVAL_MS = 1_000;
@@ -67,7 +68,8 @@ function verdictOf(
   const readyMs = at - (ready?.since ?? at);
   const subject = `pod ${pod?.name}`;
   if (pod?.crash) return rejected('PodCrashed', `${subject} crashed: ${pod.crash}`);
-  if (unread && (run.unreadMs ?? 0) >= MAX_UNREAD_MS) return rejected('TrafficUnknown', unread);
+  if (unread && (run.unreadMs ?? 0) >= MAX_UNREAD_MS)
+    return rejected('TrafficUnknown', `${unread}; the annotation ${TRIAL} needs it`);
   const { fault, isInDoubt, isSuspect } = assess(comparison, work !== undefined && readyMs >= limitMs);
   if (fault && pod) return rejected(fault.reason, `${subject} ${fault.message}`);
   if (!pod?.isReady) {
@@ -79,8 +81,13 @@ function verdictOf(
   if (readyMs < durationMs) return undefined;
   const stayed = `${subject} was ready for ${shortDuration(durationMs)}`;
   if (!judgesWork) return passed('PodStarted', stayed);
-  if (!work || (isInDoubt && readyMs < limitMs) || (isSuspect && readyMs < Math.max(limitMs, deadlineMs)))
-    return undefined;
+  const isUnshown = hasNoSuccess(comparison);
+  if (!work || (isInDoubt && readyMs < limitMs)) return undefined;
+  if ((isSuspect || isUnshown) && readyMs < Math.max(limitMs, deadlineMs)) return undefined;
+  if (isUnshown) {
+    const message = `${subject} handled none of its work within the progress deadline, and the old pods did no better`;
+    return rejected('NoSuccess', message);
+  }
   return hasTraffic(comparison)
     ? passed('WorkCompared', `${subject} ${figuresOf(comparison)}`)
     : passed('NoTraffic', `${stayed}, without NATS traffic to judge it by`);

@@ -63,6 +63,7 @@ export function workOf(all: ReadonlyMap<string, PodTraffic | undefined>): Record
       isServing: own.length > 0,
       done: replies + acks + naks + terms,
       failed: errors - callerErrors + naks + terms,
+      refused: callerErrors,
       first: requests + deliveries - redeliveries,
       open: owed.reduce((sum, { received, done }) => sum + Math.max(0, received - done), 0),
       unproven: unproven.reduce((sum, { received }) => sum + received, 0),
