@@ -8,6 +8,7 @@ import { isUserStream, StoreAccounts, type StoredStream } from '../../daemon/sto
 import { nameList, streamList } from '../../daemon/store/saved-stream.ts';
 import { serverProcesses } from '../../daemon/supervision/roles.ts';
 import { declaredGrant, isExempt } from '../../schemas/access/nats-grant.ts';
+import type { Event } from '../../schemas/event.ts';
 import { requireConsent } from '../confirm.ts';
 import { asAdministrator } from '../join/administrator.ts';
 import type { Session } from '../session.ts';
@@ -57,13 +58,11 @@ async function namePodsThatRestart(session: Session, { command, paths, plan }: N
   await asAdministrator(session, paths.directory, `troupe ${command}`, async ({ world }) => {
     await using client = clientOf({ ...world, cluster: plan.cluster });
     const accounts = (await client.list('serviceaccounts')).items
-      .map(({ metadata }) => metadata)
-      .filter(({ annotations, namespace }) => isExempt(annotations) && declaredGrant(annotations, namespace!))
-      .map(({ namespace, name }) => `${namespace}/${name}`);
+      .filter((account) => isExempt(account.metadata.annotations) && declaredGrant(account))
+      .map(({ metadata }) => `${metadata.namespace}/${metadata.name}`);
     // Such a pod is older than the isolation of its account.
-    const older = (await client.list('events', { fieldSelector: 'reason=NotIsolated' })).items.map(
-      ({ involvedObject }) => involvedObject.uid,
-    );
+    const events = (await client.list('events', { fieldSelector: 'reason=NotIsolated' })).items as Event[];
+    const older = events.map(({ involvedObject }) => involvedObject?.uid);
     const pods = (await client.list('pods', { fieldSelector: 'status.phase=Running' })).items
       .filter(
         ({ metadata: { namespace, uid }, spec }) =>

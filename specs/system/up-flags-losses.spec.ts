@@ -63,7 +63,7 @@ test('without --yes, no command loses the messages of a stream in memory', async
     ]);
     expect([processesOf(first), readPlan(paths)]).toEqual(before);
   }
-  expect(await up(first, '--backup-interval', '6h')).toMatchObject({ code: 0 });
+  expect(await up(first, '--audit-nats')).toMatchObject({ code: 0 });
   expect((await streamOf('CACHE'))!.state.messages).toBe(1);
 });
 
