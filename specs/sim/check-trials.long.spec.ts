@@ -31,7 +31,7 @@ function web(spec: object, trial?: string, serviceAccountName = 'web') {
 
 async function findingsOf(...input: Parameters<typeof check>) {
   const report = await check(...input);
-  expect(unfinished(report)).toEqual([]);
+  expect(unfinished(report.unjudged)).toEqual([]);
   return report.findings;
 }
 
