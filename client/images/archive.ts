@@ -159,7 +159,7 @@ function parseJson(content: string): unknown {
   }
 }
 
-/** Stops reading after the last of them. */
+/** Stops reading after the last of them. Skips a blob that the caller leaves unread. */
 async function* blobsIn(
   entries: () => AsyncIterable<Entry>,
   files: ArchiveFiles,
@@ -169,9 +169,10 @@ async function* blobsIn(
   if (left.size === 0) return;
   for await (const entry of entries()) {
     const file = entry.header.linkname ? undefined : files.get(posix.normalize(entry.header.name));
-    if (!file || file.size !== entry.header.size || !left.delete(file.digest)) entry.resume();
-    else yield { digest: file.digest, size: file.size, content: entry };
+    if (file && file.size === entry.header.size && left.delete(file.digest))
+      yield { digest: file.digest, size: file.size, content: entry };
     if (left.size === 0) return;
+    entry.resume();
   }
   throw new LocalError('the archive has changed while it was read');
 }
