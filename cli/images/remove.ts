@@ -15,7 +15,7 @@ export function parseImageNames(names: readonly string[]): string[] {
   }
 }
 
-/** A node that fails does not stop the others. Resolves to the exit code. */
+/** A node that refuses stops all others, and one that fails does not. Resolves to the exit code. */
 export async function removeFromNodes(session: Session, removal: ImagesRemoval): Promise<number> {
   const { signal } = session.io;
   const missing = new Set(removal.names);

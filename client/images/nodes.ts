@@ -162,3 +162,20 @@ export async function removeFromNode(
   return ((await sendArchive(open, node, { images: [], remove: [...names] })) as { removed: string[] })
     .removed;
 }
+
+/**
+ * Resolves to no names. Errors: `CONFLICT` or `FORBIDDEN` if the node would refuse the removal. Other failures are left
+ * to the removal, so that an unreachable node stops no other. A node of 0.11 takes this for an empty removal.
+ */
+export async function checkRemoval(
+  open: OpenImport,
+  node: Node,
+  names: readonly string[],
+): Promise<string[]> {
+  await sendArchive(open, node, { images: [], remove: [], checkRemoval: [...names] }).catch(
+    (error: unknown) => {
+      if (hasCode(error, 'CONFLICT', 'FORBIDDEN')) throw error;
+    },
+  );
+  return [];
+}

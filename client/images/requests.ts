@@ -6,7 +6,14 @@ import type { Node } from '../../schemas/node.ts';
 import { IMAGES_VERB, type ImagesRemoval, type ImagesReport } from '../../schemas/protocols/images.ts';
 import type { Client } from '../client.ts';
 import { openApiStream } from '../streams.ts';
-import { type OpenImport, onEachNode, type ReadBlobs, removeFromNode, writeAll } from './nodes.ts';
+import {
+  checkRemoval,
+  type OpenImport,
+  onEachNode,
+  type ReadBlobs,
+  removeFromNode,
+  writeAll,
+} from './nodes.ts';
 import { tarOf } from './tar.ts';
 
 export interface ImageCaller {
@@ -95,8 +102,17 @@ export const noNodes = (selector: string | undefined): TroupeError =>
     : new TroupeError('BAD_REQUEST', 'no node matches the selector');
 
 export async function removeImages(caller: ImageCaller, request: ImagesRemoval): Promise<void> {
-  await requestImages(caller, 'remove', request, reportTo(caller)).catch((error: unknown) => {
+  await requestImages(caller, 'remove', request, reportTo(caller)).catch(async (error: unknown) => {
     if (!hasCode(error, 'UNSUPPORTED')) throw error;
-    return onNodesDirectly(caller, request, (open, node) => removeFromNode(open, node, request.names));
+    let isRefused = false;
+    const onNode: ImageCaller['onNode'] = (node, outcome) => {
+      isRefused ||= outcome instanceof Error;
+      caller.onNode(node, outcome);
+    };
+    await onNodesDirectly({ ...caller, onNode }, request, (open, node) =>
+      checkRemoval(open, node, request.names),
+    );
+    if (!isRefused)
+      await onNodesDirectly(caller, request, (open, node) => removeFromNode(open, node, request.names));
   });
 }

@@ -3,7 +3,7 @@
 import { waitForCurrentView } from '../../actors/access/authorizer.ts';
 import { checkImageNames, hasImageRule, imageNamesOf } from '../../actors/access/image-names.ts';
 import type { Host } from '../../actors/resources/index.ts';
-import { onEachNode, removeFromNode, sendImages } from '../../client/images/nodes.ts';
+import { checkRemoval, onEachNode, removeFromNode, sendImages } from '../../client/images/nodes.ts';
 import { noNodes } from '../../client/images/requests.ts';
 import { entriesOf } from '../../client/images/tar.ts';
 import { asTroupeError, statusOf } from '../../messaging/envelope.ts';
@@ -166,7 +166,7 @@ async function keep(
   await store.drop(replaced);
 }
 
-/** An image that a container uses stays kept. */
+/** If a container uses one of the images, nothing changes. */
 export async function removeImages(request: ImageRequest, removal: ImagesRemoval): Promise<void> {
   const { host, store } = request;
   const { names, selector } = removal;
@@ -176,6 +176,8 @@ export async function removeImages(request: ImageRequest, removal: ImagesRemoval
   await store.claim(claim);
   await whileClaimed(request, claim, async () => {
     const open = openerFor(request);
+    const checked = await onNodes(request, nodes, (node) => checkRemoval(open, node, names));
+    if (checked.failures.length > 0) return;
     const { done, failures } = await onNodes(request, nodes, (node) => removeFromNode(open, node, names));
     if (!removal.nodes && failures.some((error) => hasCode(error, 'CONFLICT', 'FORBIDDEN'))) return;
     const dropped = await store.exclusively(async () => {

@@ -88,6 +88,32 @@ describe.each([
   });
 });
 
+test('a removal that one node refuses changes no node', async () => {
+  await using spec = await imageCluster();
+  const nodes = [await spec.addNode('n1'), await spec.addNode('n2'), await spec.addNode('n3')];
+  await spec.importArchive(archiveOf(['app:v1']));
+  await spec.importArchive(archiveOf(['tool:v1']));
+  const containers = [{ name: 'main', image: 'app:v1' }];
+  await spec.cluster.apply({
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { name: 'web' },
+    spec: { nodeName: 'n3', containers },
+  });
+  await holds(
+    'the pod runs',
+    async () => (await spec.cluster.get('pods', 'web')).status?.phase === 'Running',
+  );
+  expect(await spec.troupe('remove', 'tool:v1', 'app:v1')).toEqual({
+    code: 1,
+    out: '',
+    err: `error: node/n3: image "${full('app:v1')}" is used by pod default/web\n`,
+  });
+  const both = ['app:v1', 'tool:v1'].map(full);
+  for (const node of nodes) expect([await node.images(), await node.pinned()]).toEqual([both, both]);
+  expect((await spec.troupe('remove', 'app:v1', '--node', 'n1')).code).toBe(0);
+});
+
 test('on three servers, the images have three replicas, and outlast the restart of one', async () => {
   const ports = [await freePort('127.0.0.1'), await freePort('127.0.0.1'), await freePort('127.0.0.1')];
   const routes = JSON.stringify(ports.map((port) => `nats://127.0.0.1:${port}`));

@@ -47,6 +47,8 @@ export interface ImageManager {
   unpinImported(names: readonly string[]): Promise<void>;
   /** Removes imported images, and resolves to the names that this node had. Errors: `CONFLICT` if one is in use. */
   removeImported(names: readonly string[]): Promise<string[]>;
+  /** Fails as `removeImported` would, and changes nothing. */
+  checkRemoval(names: readonly string[]): Promise<void>;
 }
 
 /** A pod, as the enforcement of NetworkPolicies reads it. The fields follow updates of the pod. */

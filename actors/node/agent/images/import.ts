@@ -13,7 +13,7 @@ const POLL_MS = 50;
 /** Resolves when pods can use the images. Errors: `UNSUPPORTED`, `NOT_FOUND` and those of the runtime. */
 export async function importImages(
   node: NodeScope,
-  { images, digests, remove, find, unpin = [], sparesPauseImage }: ImportRequest,
+  { images, digests, remove, checkRemoval, find, unpin = [], sparesPauseImage }: ImportRequest,
   stream: ByteStream,
 ): Promise<object> {
   if (find) {
@@ -30,7 +30,12 @@ export async function importImages(
       pauseImage,
     };
   }
-  if (sparesPauseImage) await refusePauseImage(node, remove ?? images);
+  if (sparesPauseImage) await refusePauseImage(node, checkRemoval ?? remove ?? images);
+  if (checkRemoval) {
+    stream.accept();
+    await node.images.checkRemoval(checkRemoval);
+    return {};
+  }
   if (remove) {
     if (images.length > 0) throw new TroupeError('BAD_REQUEST', 'images must be empty if remove is set');
     stream.accept();

@@ -5,7 +5,7 @@ import type { DiskUsage } from '../../ports/computer.ts';
 import type { Image } from '../../ports/runtime.ts';
 import { type ImageManager, LABEL, type NodeScope } from '../scope.ts';
 import { ImageCollector } from './collector.ts';
-import { ImagePins, pinnedNames, UNPINNED } from './pins.ts';
+import { ImagePins, type Pins, pinnedNames, UNPINNED } from './pins.ts';
 import { ImagePuller, type ImagePullRequest, type ImagePullResult } from './puller.ts';
 import { ImageReporter, type ReportedImages } from './report.ts';
 import { IMAGE_THRESHOLDS, type ImageThresholds } from './thresholds.ts';
@@ -110,28 +110,43 @@ export class NodeImages implements ImageManager {
     return new Set(all.flatMap(({ tags, digests }) => [...tags, ...digests]));
   }
 
-  /** CRI removes an image with all of its names, so the image stays until its last pinned name is removed. */
   removeImported(names: readonly string[]): Promise<string[]> {
     return this.pins.change(async (pins) => {
-      const all = await this.runtime.call((runtime) => runtime.listImages());
-      const containers = await this.runtime.call((runtime) => runtime.listContainers());
-      const isImportedAs = (name: string, { id, tags, digests }: Image) =>
-        [...tags, ...digests].includes(name) && (pins.get(name) === id || pins.get(name) === UNPINNED);
-      const imported = all.filter((image) => names.some((name) => isImportedAs(name, image)));
-      const found = names.filter((name) => imported.some((image) => isImportedAs(name, image)));
-      for (const name of names) pins.delete(name);
-      const unpinned = imported.filter((image) => pinnedNames(pins, image).length === 0);
-      for (const { id, tags, digests, isPinned } of unpinned) {
-        const own = [...tags, ...digests, id];
-        const { labels } =
-          containers.find((one) => own.includes(one.image) || own.includes(one.imageRef)) ?? {};
-        const user = labels ? `pod ${labels[LABEL.podNamespace]}/${labels[LABEL.podName]}` : 'the runtime';
-        if (labels || isPinned) throw new TroupeError('CONFLICT', `image "${own[0]}" is used by ${user}`);
-      }
+      const { found, unpinned } = await this.planRemoval(pins, names);
       for (const { id } of unpinned) await this.runtime.call((runtime) => runtime.removeImage(id));
       this.reporter.scheduleRefresh();
       return found;
     });
+  }
+
+  async checkRemoval(names: readonly string[]): Promise<void> {
+    await this.planRemoval(await this.pins.read(), names);
+  }
+
+  /**
+   * Deletes the names from `pins`. CRI removes an image with all of its names, so the image stays until its last pinned
+   * name is removed.
+   */
+  private async planRemoval(
+    pins: Pins,
+    names: readonly string[],
+  ): Promise<{ found: string[]; unpinned: Image[] }> {
+    const all = await this.runtime.call((runtime) => runtime.listImages());
+    const containers = await this.runtime.call((runtime) => runtime.listContainers());
+    const isImportedAs = (name: string, { id, tags, digests }: Image) =>
+      [...tags, ...digests].includes(name) && (pins.get(name) === id || pins.get(name) === UNPINNED);
+    const imported = all.filter((image) => names.some((name) => isImportedAs(name, image)));
+    const found = names.filter((name) => imported.some((image) => isImportedAs(name, image)));
+    for (const name of names) pins.delete(name);
+    const unpinned = imported.filter((image) => pinnedNames(pins, image).length === 0);
+    for (const { id, tags, digests, isPinned } of unpinned) {
+      const own = [...tags, ...digests, id];
+      const { labels } =
+        containers.find((one) => own.includes(one.image) || own.includes(one.imageRef)) ?? {};
+      const user = labels ? `pod ${labels[LABEL.podNamespace]}/${labels[LABEL.podName]}` : 'the runtime';
+      if (labels || isPinned) throw new TroupeError('CONFLICT', `image "${own[0]}" is used by ${user}`);
+    }
+    return { found, unpinned };
   }
 
   markRequested(imageRef: string): void {
