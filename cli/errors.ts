@@ -39,9 +39,12 @@ export function causesText(causes: readonly string[]): string {
   return lines.length === 1 ? lines[0]! : ['', ...lines.map((line) => `* ${line}`)].join('\n');
 }
 
-/** For the error of a request, which can quote users' text. A `SETUP` error is local, and can list a log's lines. */
+/**
+ * For the error of a request, which can quote users' text. A `SETUP` error is local, and can list a log's lines. With
+ * `hasOwnLines`, the host says that no line feed is a user's.
+ */
 export function withOneLine<Thrown>(error: Thrown): Thrown | TroupeError {
-  if (!(error instanceof TroupeError) || error.code === 'SETUP') return error;
+  if (!(error instanceof TroupeError) || error.code === 'SETUP' || error.details.hasOwnLines) return error;
   if (error instanceof LocalError) return new LocalError(printableLine(error.message), error.code);
   return new TroupeError(error.code, printableLine(error.message), { details: error.details, cause: error });
 }

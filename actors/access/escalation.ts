@@ -108,11 +108,20 @@ function checkHeld(
   const missing = uncoveredPermissions(held, rules);
   if (missing.length === 0) return;
   const userText = `user ${JSON.stringify(user.username)} (groups=${listText(user.groups)})`;
-  const lines = missingLines(missing.slice(0, MAX_LISTED)).join('\n');
-  throw forbiddenError(
-    request,
-    `${userText} is attempting to grant RBAC permissions not currently held:\n${lines}`,
-  );
+  const lines = missingLines(missing.slice(0, MAX_LISTED));
+  const reason = `${userText} is attempting to grant RBAC permissions not currently held`;
+  throw withMissingRules(forbiddenError(request, reason), lines);
+}
+
+/** Adds the result of {@link missingLines}, in which users' text is quoted, so that each rule can keep its line. */
+export function withMissingRules(
+  { code, message, details }: TroupeError,
+  lines: readonly string[],
+): TroupeError {
+  const hasOwnLines = !details.name?.includes('\n');
+  return new TroupeError(code, [`${message}:`, ...lines].join('\n'), {
+    details: { ...details, hasOwnLines },
+  });
 }
 
 export function missingLines(missing: readonly Attributes[]): string[] {

@@ -70,13 +70,18 @@ export const command: CommandDefinition<DescribeOptions> = {
         throw new UsageError('name cannot be provided when a selector is specified');
       }
       named ||= names.length > 0;
-      const { objects, missing } = await findObjects(session, client, kind, names, options);
+      const { objects, missing } = await findObjects(session, client, kind, names, options).catch(
+        (error: unknown) => {
+          if (!hasCode(error, 'FORBIDDEN')) throw error;
+          return { objects: [], missing: [error] };
+        },
+      );
       errors.push(...missing);
       for (const object of objects) pages.push(await describeOne(session, client, kind, object, options));
     }
     session.io.stdout.write(pages.join('\n\n'));
     for (const error of errors) session.warn(serverErrorText(error));
-    if (pages.length === 0 && !named) {
+    if (pages.length === 0 && !named && errors.length === 0) {
       const namespaced = selections.some(({ kind }) => kind.namespaced) && !options.allNamespaces;
       session.warn(`No resources found${namespaced ? ` in ${session.namespace} namespace.` : ''}`);
     }
@@ -102,6 +107,10 @@ async function findObjects(
     try {
       objects.push(await client.get(exactPlural(kind), clientPath(kind, session.namespace, name)));
     } catch (error) {
+      if (hasCode(error, 'FORBIDDEN')) {
+        missing.push(error);
+        continue;
+      }
       if (!hasCode(error, 'NOT_FOUND')) throw error;
       const { items } = await client.list(exactPlural(kind), criteria);
       const found = items.filter(({ metadata }) => metadata.name.startsWith(name));

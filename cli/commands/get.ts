@@ -112,8 +112,13 @@ export async function getObjects(
 
   const found: { kind: Kind; objects: KubeObject[] }[] = [];
   const errors: TroupeError[] = [];
+  const skip = (error: unknown): KubeObject[] => {
+    if (!hasCode(error, 'FORBIDDEN')) throw error;
+    errors.push(error);
+    return [];
+  };
   for (const { kind, names } of selections) {
-    const objects = names.length > 0 ? [] : await listAll(session, kind, options);
+    const objects = names.length > 0 ? [] : await listAll(session, kind, options).catch(skip);
     const client = await session.client();
     for (const name of names) {
       try {
@@ -123,13 +128,15 @@ export async function getObjects(
           }),
         );
       } catch (error) {
-        if (!hasCode(error, 'NOT_FOUND')) throw error;
-        if (!options.ignoreNotFound) errors.push(error);
+        if (!hasCode(error, 'NOT_FOUND')) skip(error);
+        else if (!options.ignoreNotFound) errors.push(error);
       }
     }
     found.push({ kind, objects });
   }
-  print(session, found, output, options, named);
+  // An empty list would say that there are no such objects.
+  if (errors.length === 0 || found.some(({ objects }) => objects.length > 0))
+    print(session, found, output, options, named);
   for (const error of errors) session.warn(serverErrorText(error));
   return errors.length > 0 ? 1 : 0;
 }

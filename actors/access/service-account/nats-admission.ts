@@ -20,7 +20,7 @@ import type { ServiceAccount } from '../../../schemas/service-account.ts';
 import type { AdmissionPlugin } from '../../resources/index.ts';
 import type { View } from '../../runtime/index.ts';
 import { grantFor, waitForCurrentView } from '../authorizer.ts';
-import { heldRules, missingLines } from '../escalation.ts';
+import { heldRules, missingLines, withMissingRules } from '../escalation.ts';
 import { ruleAllows, uncoveredPermissions } from '../rules.ts';
 import { rulesOf, type ServiceGrant, serviceGrantIn, serviceGrantOf } from '../service-grant.ts';
 import { identityProblem } from './pod-identity.ts';
@@ -80,8 +80,9 @@ function refuseExemption(view: View, id: ActorId, user: UserInfo): void {
 function refuseIfMissing(id: ActorId, user: UserInfo, missing: readonly string[]): void {
   if (missing.length === 0) return;
   const reason = `user ${JSON.stringify(user.username)} is attempting to grant NATS permissions not currently held`;
-  const text = `serviceaccounts "${id.name}" is forbidden: ${reason}:\n${missing.join('\n')}`;
-  throw new TroupeError('FORBIDDEN', text, { details: { name: id.name, kind: id.plural } });
+  const text = `serviceaccounts "${id.name}" is forbidden: ${reason}`;
+  const details = { name: id.name, kind: id.plural };
+  throw withMissingRules(new TroupeError('FORBIDDEN', text, { details }), missing);
 }
 
 function addedKinds({ kinds }: ServiceGrant, before: ServiceGrant | undefined): string[] {

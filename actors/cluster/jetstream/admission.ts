@@ -11,6 +11,7 @@ import { REWIND_TO } from '../../../schemas/jetstream/positions.ts';
 import { type Reach, sourcesOf } from '../../../schemas/jetstream/reach.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import { grantFor, waitForCurrentView } from '../../access/authorizer.ts';
+import { withMissingRules } from '../../access/escalation.ts';
 import { missingNatsRules } from '../../access/service-account/nats-admission.ts';
 import { type Admission, type AdmissionPlugin, forbidden } from '../../resources/index.ts';
 import type { View } from '../../runtime/index.ts';
@@ -67,8 +68,8 @@ function checkHeld(view: View, user: UserInfo, id: ActorId, needed: Needed): voi
   const grant = grantFrom((part) => needed[part] ?? [], id.namespace);
   const missing = missingNatsRules(view, user, id.namespace, grant);
   if (missing.length === 0) return;
-  const reason = `is attempting to use NATS permissions not currently held:\n${missing.join('\n')}`;
-  throw forbidden(id, `user ${JSON.stringify(user.username)} ${reason}`);
+  const reason = 'is attempting to use NATS permissions not currently held';
+  throw withMissingRules(forbidden(id, `user ${JSON.stringify(user.username)} ${reason}`), missing);
 }
 
 /** An annotation can rewind a consumer, and the garbage collector deletes an object whose owner is gone. */

@@ -42,6 +42,8 @@ export interface RigOptions {
   readonly clock?: Clock;
   /** The command's standard input. */
   readonly stdin?: string;
+  /** The user whose writes admission checks. */
+  readonly onBehalfOf?: { username: string; groups: string[] };
 }
 
 /** Timeout for each wait for output. A passing spec never reaches it. */
@@ -157,7 +159,7 @@ export class Rig {
       files: async (path) => filesOf(path, options.files ?? {}),
       utcOffsetMinutes: () => 0,
     };
-    const outcome = run(splitCommandLine(line), this.#world(io, options.clock)).then((code) => ({
+    const outcome = run(splitCommandLine(line), this.#world(io, options)).then((code) => ({
       code,
       ...text,
     }));
@@ -183,7 +185,7 @@ export class Rig {
     return { outcome, printed, stop: () => stopping.abort() };
   }
 
-  #world(io: Io, clock = this.clock): CliWorld {
+  #world(io: Io, { clock = this.clock, onBehalfOf }: RigOptions): CliWorld {
     return {
       io,
       clock,
@@ -201,6 +203,7 @@ export class Rig {
           requestTimeoutMs,
           onWarning,
           onRetry,
+          onBehalfOf,
         });
         const close = async () => {
           await client.close();
