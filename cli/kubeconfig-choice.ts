@@ -38,6 +38,15 @@ const isIssued = ({ text }: KubeconfigFile) =>
 /** Whether one of those files has a user that Troupe issued. */
 export const hasIssuedKubeconfig = (env: Io['env']): boolean => readable(namedPaths(env)).some(isIssued);
 
+/** Names the current context, if Troupe issued its user, and no flag or variable of Troupe selects a cluster. */
+export async function issuedContext(choice: ContextChoice, env: Io['env']): Promise<string | undefined> {
+  const files = selectsCluster(choice, env) ? [] : readable(namedPaths(env));
+  if (!files.some(isIssued)) return undefined;
+  const { currentContext, hasIssuedToken } = await import('../daemon/user-context.ts');
+  const current = orElse(undefined, () => currentContext(files));
+  return current && hasIssuedToken(current) ? current.where : undefined;
+}
+
 export function selectsCluster(choice: ContextChoice, env: Io['env']): boolean {
   const { cluster, server, user, contextFile } = choice;
   const selectors = [cluster, server, user, contextFile, givenConnectionFlag(choice), env.TROUPE_CLUSTER];

@@ -11,6 +11,7 @@ import { AlreadyReportedError, errorText, UsageError, unreachableText, withOneLi
 import { groupCommands, OTHER_GROUP } from './help-groups.ts';
 import { withPrintableOutput } from './print/printable.ts';
 import { type CliWorld, type GlobalOptions, Session } from './session.ts';
+import { checkAdministrator } from './shared-flags/administrator.ts';
 import { checkSharedFlags } from './shared-flags/check.ts';
 import { unusedSharedFlags } from './shared-flags/help.ts';
 import { repeatedFlagWarnings } from './shared-flags/repeats.ts';
@@ -148,7 +149,10 @@ async function declareProgram(
       const globals = program.opts<GlobalOptions>();
       const options = { ...parsed.opts(), ...command.opts() };
       const line = { args, options, globals, env: world.io.env };
-      const warnings = await checkSharedFlags(row.name, line);
+      const warnings = [
+        ...(await checkSharedFlags(row.name, line)),
+        ...(await checkAdministrator(row.name, line)),
+      ];
       const session = new Session(world, globals, definition.takesDirectory && options.directory);
       for (const warning of [...repeats, ...warnings]) session.warn(`Warning: ${warning}`);
       if (isClientCommand(row.name, line)) await session.prepareClient(options.directory);

@@ -84,7 +84,7 @@ export async function loadContext(path: string, isClient = false): Promise<Conte
     if (text === '') throw new TroupeError('SETUP', `the context file ${path} is empty`);
     if (isKubeconfig(text)) {
       if (isClient) return await parseKubeconfig(text, path);
-      const remedy = "this needs the administrator's context.json, from the cluster's state directory";
+      const remedy = "this needs the administrator on the cluster's machine, or the context.json from there";
       throw new TroupeError('SETUP', `${path} is a kubeconfig: ${remedy}`);
     }
     if ((found.mode & 0o077) !== 0) {

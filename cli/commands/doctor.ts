@@ -14,6 +14,7 @@ import { localStoreChecks } from '../doctor/local-store-checks.ts';
 import { UsageError } from '../errors.ts';
 import { chooseLocalStore } from '../local-store.ts';
 import { parseOutputFormat } from '../print/output.ts';
+import { administratorNotice } from '../shared-flags/administrator.ts';
 
 interface DoctorFlags {
   readonly output?: string;
@@ -52,9 +53,11 @@ export const command: CommandDefinition<DoctorFlags> = {
     const clientFlags =
       (contextFile ? ` --context-file ${shellWord(contextFile)}` : named) + printedConnectionFlags(globals);
     const input = { cluster, directory, contextFile, explicitContext: chosen, env, clock, signal, fix };
+    const notice = await administratorNotice('doctor', { args: [], options: { ...flags }, globals, env });
+    const absence = notice && `a check of the cluster ${notice}`;
     const checks = local
       ? await localStoreChecks(realProbe(), { ...local, env, clock })
-      : await runDoctorChecks(realProbe(), { ...input, clientFlags });
+      : await runDoctorChecks(realProbe(), { ...input, clientFlags, absence });
     const passed = allChecksPass(checks);
     io.stdout.write(
       format === 'json'

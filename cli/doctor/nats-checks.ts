@@ -39,6 +39,8 @@ export interface NatsInput {
   readonly explicitContext?: Context;
   /** The flags with which an advised command reaches the same cluster. */
   readonly clientFlags?: string;
+  /** What to say if there is no context file. */
+  readonly absence?: string;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly clock: Clock;
   readonly signal: AbortSignal;
@@ -49,7 +51,8 @@ export async function natsChecks(probe: ComputerProbe, input: NatsInput): Promis
   const contextFile = input.contextFile ?? contextPath(input.cluster, input.env);
   if (input.explicitContext) return serverChecks(contextFile, input);
   const mode = await probe.mode(contextFile);
-  if (mode === undefined) return [...checks, ok('context', `none: no cluster "${input.cluster}" is up here`)];
+  const { absence = `no cluster "${input.cluster}" is up here` } = input;
+  if (mode === undefined) return [...checks, ok('context', `none: ${absence}`)];
   if ((mode & 0o077) !== 0) {
     const fix = `chmod 600 ${contextFile}, and change the password if others use this machine`;
     return [...checks, missing('context', `${contextFile} can be read by others`, fix)];

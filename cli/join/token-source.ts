@@ -12,7 +12,7 @@ export interface TokenFlags {
 }
 
 /** Returns true if any source provides a token. */
-export function hasJoinToken({ token, tokenFile }: TokenFlags, { env }: Io): boolean {
+export function hasJoinToken({ token, tokenFile }: TokenFlags, { env }: Pick<Io, 'env'>): boolean {
   return token !== undefined || tokenFile !== undefined || Boolean(env.TROUPE_TOKEN);
 }
 

@@ -31,6 +31,8 @@ export interface FlagUse {
   readonly changesAllNamespaces?: boolean;
   /** What it acts on, if the connection flags do not choose that. `context` is that of `--context-file`, if given. */
   readonly target?: 'directory' | 'context' | 'lab' | 'store';
+  /** What it does on a computer that has no cluster, but a user's kubeconfig, which it cannot use. */
+  readonly withoutCluster?: (line: Invocation) => 'refuses' | 'warns' | undefined;
 }
 
 export const NATS_FLAGS: readonly SharedFlag[] = [
@@ -57,9 +59,13 @@ const NAMESPACED: FlagUse = {
   except: ({ options }) => !!options.allNamespaces && [['namespace'], 'with --all-namespaces'],
 };
 const OFFLINE: FlagUse = { uses: [], refuses: NATS_FLAGS };
-const LOCAL: FlagUse = { ...OFFLINE, uses: ['cluster'], target: 'directory' };
+const NEEDS_CLUSTER: Partial<FlagUse> = { withoutCluster: () => 'refuses' };
+/** It has work here all the same: a script may clean up before its first start. */
+const LOCAL_ONLY: Partial<FlagUse> = { withoutCluster: () => 'warns' };
+const LOCAL: FlagUse = { ...OFFLINE, ...NEEDS_CLUSTER, uses: ['cluster'], target: 'directory' };
 const LAB: FlagUse = { ...OFFLINE, target: 'lab' };
 const ADMINISTRATOR: FlagUse = {
+  ...NEEDS_CLUSTER,
   uses: ['cluster', 'contextFile'],
   refuses: NATS_FLAGS,
   hint: 'use --context-file or --directory',
@@ -99,17 +105,19 @@ export const FLAG_USES: Readonly<Record<string, FlagUse>> = {
     uses: ['cluster', ...SERVER],
     except: (line) => !namesServer(line) && [['user'], 'without --server'],
   },
-  ...each(['stop', 'down'], ofAllNamespaces(LOCAL)),
+  ...each(['stop', 'down'], ofAllNamespaces({ ...LOCAL, ...LOCAL_ONLY })),
   'systemd-unit': LOCAL,
   doctor: { uses: CONNECTION },
   backup: {
     uses: CONNECTION,
     except: ({ args }) => args.length > 1 && [['contextFile', ...SERVER], 'with "verify"'],
+    withoutCluster: ({ args }) => (args.length > 1 ? undefined : 'refuses'),
   },
   restore: destructive({
     uses: ALL,
     except: ({ globals }) => globals.namespace === undefined && [['requestTimeout'], 'without --namespace'],
     target: 'store',
+    withoutCluster: ({ globals }) => (globals.namespace === undefined ? 'warns' : undefined),
   }),
 
   ...each(['keys', 'kubeconfig list'], KEYS),
@@ -123,13 +131,13 @@ export const FLAG_USES: Readonly<Record<string, FlagUse>> = {
   member: MEMBER,
   'member remove': destructive(MEMBER),
   'member reset': ofAllNamespaces(MEMBER),
-  host: { ...OFFLINE, uses: ['cluster', 'contextFile'] },
+  host: { ...OFFLINE, ...NEEDS_CLUSTER, uses: ['cluster', 'contextFile'] },
   'host join': { ...OFFLINE, uses: ['cluster'] },
-  node: { uses: CONNECTION },
+  node: { ...NEEDS_CLUSTER, uses: CONNECTION },
   'node join': { uses: ['cluster', ...SERVER] },
   nats: NONE,
   'nats create': { uses: ['cluster'] },
-  'nats context': { uses: CONNECTION },
+  'nats context': { ...NEEDS_CLUSTER, uses: CONNECTION },
 
   lab: LAB,
   'lab up': { ...OFFLINE, uses: ['cluster'] },

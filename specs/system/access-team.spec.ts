@@ -127,6 +127,16 @@ test.each([
   for (const apply of [asAlice, kubectl]) expect((await apply(`apply -f ${path}`)).stderr).toContain(rule);
 });
 
+test('get all shows what the role may list, and other commands name the administrator', async () => {
+  expect(await asAlice('get all')).toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining('deployment.apps/prices'),
+    stderr: expect.stringContaining('(Forbidden): daemonsets.apps'),
+  });
+  for (const line of ['nats context --account application', 'member list', 'credential list'])
+    expect((await asAlice(line)).stderr).toContain("needs the administrator on the cluster's machine");
+});
+
 test('the dashboard and a program use the file', async () => {
   await using client = await connect({ contextFile: file });
   expect((await client.get('natsstreams', 'shop/orders')).spec).toMatchObject({ name: 'ORDERS' });

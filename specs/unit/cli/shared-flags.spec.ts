@@ -6,12 +6,15 @@ import { Command, Option } from 'commander';
 import type { CommandRow } from '../../../cli/command.ts';
 import { ACTIONS } from '../../../cli/command-line.ts';
 import { run } from '../../../cli/run.ts';
-import type { CliWorld } from '../../../cli/session.ts';
+import type { CliWorld, Session } from '../../../cli/session.ts';
 import { FLAG_USES, rowName, type SharedFlag } from '../../../cli/shared-flags/uses.ts';
 import { COMMANDS } from '../../../cli/table.ts';
 import { saveContext } from '../../../daemon/context.ts';
+import { tokenKubeconfig } from '../../../daemon/gateway/kubeconfig.ts';
 import { serverPaths } from '../../../daemon/nats-server/index.ts';
 import { type ClusterPlan, statePaths, writePlan } from '../../../daemon/state/state-directory.ts';
+import { natsSeedOf } from '../../../daemon/user-context.ts';
+import { newSeeds, userJwt, userKeysFromSeed } from '../../../messaging/nats/trust.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 import { Rig } from './rig.ts';
 
@@ -35,8 +38,9 @@ beforeAll(async () => {
 async function attempt(line: string, env: Record<string, string> = {}) {
   let hasActed = false;
   let text = '';
-  const act = async () => {
+  const act = async (session: Session) => {
     hasActed = true;
+    if (session.kubeconfig) text += 'uses the kubeconfig';
   };
   const rows = COMMANDS.filter(({ name }) => line.split(' ').includes(name)).map(
     (row): CommandRow => ({
@@ -196,4 +200,56 @@ test('warns about a flag that is given twice with different values, without show
     text: 'Warning: --namespace is given more than once. Only its last value is used\n',
   });
   expect((await attempt('-n a get pods -n a')).outcome).toBe('accepted');
+});
+
+describe("on a computer with only a user's kubeconfig", () => {
+  const laptop = { XDG_STATE_HOME: join(home, 'laptop'), KUBECONFIG: join(home, 'alice.yaml') };
+  const NOTICE = "needs the administrator on the cluster's machine";
+  /** These start something here, or use no cluster. */
+  const INDEPENDENT = /^(up|init|demo|completion|lab|sim|(host|node) join|nats (create|renew|x))\b/;
+
+  beforeAll(async () => {
+    const token = 'troupe_0123456789ab_secret';
+    const { publicKey } = userKeysFromSeed(natsSeedOf(token), '');
+    const permissions = { publish: [], subscribe: ['_INBOX_troupe-user_0123456789ab.>'] };
+    const jwt = await userJwt(newSeeds(), { name: 'alice', publicKey, permissions });
+    const nats = { cluster: 'dev', server: 'tls://127.0.0.1:4302', jwt };
+    const cluster = { name: 'troupe-dev', cluster: { server: 'https://127.0.0.1:6443' } };
+    writeFileSync(laptop.KUBECONFIG, tokenKubeconfig(cluster, { username: 'alice', token, nats }));
+  });
+
+  test.each(COMMANDS.filter(({ name }) => name !== 'doctor'))(
+    '$name uses it, or names the administrator',
+    async (row) => {
+      for (const form of await formsOf(row)) {
+        const { outcome, text } = await attempt(form, laptop);
+        if (INDEPENDENT.test(form)) expect([form, outcome]).toEqual([form, 'accepted']);
+        else if (text !== 'uses the kubeconfig') {
+          const expected = /^(stop|down|restore)\b/.test(form) ? 'warned' : 'refused';
+          expect([form, outcome, text]).toEqual([form, expected, expect.stringContaining(NOTICE)]);
+          expect(text).not.toContain('troupe up');
+        }
+      }
+    },
+  );
+
+  test('doctor checks the computer, and names the administrator for the cluster', async () => {
+    const rig = await Rig.start();
+    const { out } = await rig
+      .run('doctor', { env: { ...laptop, TROUPE_SERVER: '' } })
+      .finally(() => rig.stop());
+    expect(out).toMatch(new RegExp(`context +none: .*${NOTICE}.*alice.yaml`));
+  }, 60_000);
+
+  test.each<[string, Record<string, string>?]>([
+    ['member list', { XDG_STATE_HOME: home }],
+    ['member list --directory ~/troupe/dev'],
+    ['credential list --context-file ~/copy.json'],
+    ['backup verify x'],
+    ['backup x', { NATS_URL: 'nats://127.0.0.1:4302' }],
+    ['node --token x'],
+    ['host', { TROUPE_TOKEN: 'x' }],
+  ])('%s with %j has something else to act on', async (...[line, env]) => {
+    expect(await attempt(line, { ...laptop, ...env })).toEqual({ outcome: 'accepted', text: '' });
+  });
 });
