@@ -90,7 +90,8 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
     'cli/doctor/doctor.ts',
     'messaging/nats-server/install-advice.ts',
   ],
-  '`specs/unit/cli/deleted-logs.long.spec.ts` runs it.': ['client/causes.ts'],
+  '`specs/unit/cli/deleted-logs.long.spec.ts` runs it.': ['cli/logs/deleted.ts', 'client/causes.ts'],
+  'It needs a limited user. `specs/system/deleted-logs.spec.ts` has it printed.': ['cli/logs/follow.ts'],
   '`specs/unit/cli/down.spec.ts` runs it.': ['daemon/state/state-files.ts: down'],
   '`specs/unit/volume/local-snapshots.spec.ts` runs it.': [
     'cli/volumes/restore-claims.ts',

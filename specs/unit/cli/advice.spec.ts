@@ -41,6 +41,7 @@ const SAMPLES: Record<string, string> = {
   revision: '1',
   role: 'node',
   start: 'up --detach',
+  toLowerCase: 'deployment',
   verb: 'get',
   version: '1',
   where: '',

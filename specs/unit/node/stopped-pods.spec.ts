@@ -182,6 +182,7 @@ describe('after a stop', () => {
     await exit('once', once.spec!.containers[0]!.name, 3);
     const before = await statusOf('once');
     const removals = jest.spyOn(machine.files, 'remove');
+    const moves = jest.spyOn(machine.files, 'rename');
     await stop();
     await machine.start('n1');
     await clock.advance(30_000);
@@ -189,10 +190,11 @@ describe('after a stop', () => {
     expect((await statusOf('web')).containerStatuses).toMatchObject([
       { restartCount: 1, lastState: { terminated: { exitCode: 0 } } },
     ]);
-    expect(removals).not.toHaveBeenCalledWith(logFolderOf(once));
+    expect(moves).not.toHaveBeenCalledWith(logFolderOf(once), expect.anything());
     await clock.until(client.delete('pods', 'once'));
     await clock.advance(5_000);
-    expect(removals).toHaveBeenCalledWith(logFolderOf(once));
+    expect(moves).toHaveBeenCalledWith(logFolderOf(once), expect.anything());
+    expect(removals).not.toHaveBeenCalledWith(logFolderOf(once));
   });
 
   test('a pod that a power cut had interrupted does not run again', async () => {
