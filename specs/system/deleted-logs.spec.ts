@@ -138,7 +138,9 @@ test('the log of a rejected release is found from its Deployment', async () => {
     await client.resource('deployments').ref('tried').rollout.untilComplete(waitLimit(60_000));
   };
   await release('echo sound; sleep 600');
-  await expect(release('printf "\\033[2Jbroken\\n"; sleep 1; exit 7')).rejects.toThrow('rejected');
+  await expect(release('printf "\\033[2Jbroken\\n"; sleep 1; exit 7')).rejects.toThrow(
+    /rejected.*exited with code 7. Its last lines:\n {2}\| broken$/s,
+  );
   const why = await until('its pod is deleted', async () => {
     const { stdout } = await cluster.troupe('why', 'deployment/tried');
     return stdout.includes('was deleted at') ? stdout : undefined;
