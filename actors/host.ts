@@ -40,6 +40,7 @@ import { CustomResourceDefinition } from './cluster/definitions/actor.ts';
 import { registerCustomKinds } from './cluster/definitions/registration.ts';
 import { garbageCollection } from './cluster/garbage-collector.ts';
 import { JETSTREAM_DEFINITIONS } from './cluster/jetstream/actor.ts';
+import { backlogAdmission } from './cluster/jetstream/admission.ts';
 import { consumerFamilies } from './cluster/jetstream/metrics.ts';
 import { INITIAL_NAMESPACES, namespaceActor } from './cluster/namespace.ts';
 import { GARBAGE_COLLECTOR, type OptionalController, withoutController } from './disabled-controllers.ts';
@@ -147,7 +148,7 @@ function definitionsFor(
     StatefulSet,
     ControllerRevisions,
     CronJob,
-    HorizontalPodAutoscaler,
+    { ...HorizontalPodAutoscaler, admission: backlogAdmission },
     LimitRange,
     NetworkPolicy,
     ResourceQuota,

@@ -3,6 +3,7 @@ import type { Command, Option } from 'commander';
 
 /** In display order. A flag belongs to the first group that matches its name, and otherwise to the general options. */
 const GROUPS: readonly (readonly [heading: string, names: RegExp])[] = [
+  ['Docker', /^(docker|docker-arg|mount|publish)$/],
   ['Multi-Machine', /^(listen|api-listen|tls-san|join|token-file)$/],
   ['NATS', /^(nats-.*|leafnode-.*|websocket-.*|replicas)$/],
   ['Store', /^(sync-always|accept-data-loss|encryption-.*|history-.*|fact-.*)$/],

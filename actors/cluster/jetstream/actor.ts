@@ -5,7 +5,7 @@ import { natsBucketKind, natsConsumerKind, natsStreamKind } from '../../../schem
 import { REWIND_TO } from '../../../schemas/jetstream/positions.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { defineKind } from '../../resources/index.ts';
-import { backlogAdmission, jetStreamAdmission } from './admission.ts';
+import { jetStreamAdmission } from './admission.ts';
 import { JetStreamEvent, jetStreamMachine, READY } from './machine.ts';
 import { remove, sync } from './sync.ts';
 
@@ -28,7 +28,7 @@ export const JETSTREAM_DEFINITIONS = [natsStreamKind, natsConsumerKind, natsBuck
       requeueIn(isDue ? periodMs : leftMs);
       return isDue ? { type: 'sync.due' } : undefined;
     },
-    admission: schema === natsConsumerKind ? [jetStreamAdmission, backlogAdmission] : jetStreamAdmission,
+    admission: jetStreamAdmission,
     effects: { sync, remove },
     status({ context: { report, transitionAt } }) {
       if (!report) return {};
