@@ -17,6 +17,8 @@ export function parseListenFlag(
   const parts = isIP(text) === 6 ? [text, text, undefined] : /^(\[[^\]]+\]|[^:]+)(?::(\d+))?$/.exec(text);
   if (!parts) throw usageError('use ADDRESS or ADDRESS:PORT');
   const address = parts[1]!.replace(/^\[|\]$/g, '');
+  if (/^\d+$/.test(text)) throw usageError(`give this machine's address too, as in ADDRESS:${text}`);
+  if (!isIP(address) && /(^|\.)\d+$/.test(address)) throw usageError(`${address} is not an IP address`);
   if (!isIP(address) && !HOST.test(address)) throw usageError('use ADDRESS or ADDRESS:PORT');
   if (address === '0.0.0.0' || address === '::')
     throw usageError('specify an address that other machines can reach');

@@ -20,6 +20,8 @@ import type { ClusterPlan, StateDirectory } from './state/state-directory.ts';
 
 /** Startup builds and pulls no images, so a longer wait indicates a failure. */
 export const READY_WITHIN_MS = 60_000;
+/** A joining member copies the streams first. */
+const JOINED_WITHIN_MS = 600_000;
 const POLL_MS = 50;
 const REFUSED_POLL_MS = 500;
 /** Short at first, so that an exit is noticed soon, and then long enough for a slow host. */
@@ -40,30 +42,48 @@ export interface ReadyOptions {
   readonly withinMs?: number;
 }
 
+/** The time limit of a start. It begins again when a joining member has its replicas. Ask for `leftMs` often. */
+export function startDeadline({
+  paths,
+  clock,
+  withinMs,
+}: Pick<ReadyOptions, 'paths' | 'clock' | 'withinMs'>) {
+  let since = clock.monotonic();
+  let isJoining = false;
+  const limitMs = () => withinMs ?? (isJoining ? JOINED_WITHIN_MS : READY_WITHIN_MS);
+  const leftMs = () => {
+    const wasJoining = isJoining;
+    isJoining = pendingJoin(paths) !== undefined;
+    if (wasJoining && !isJoining) since = clock.monotonic();
+    return since + limitMs() - clock.monotonic();
+  };
+  return { limitMs, leftMs };
+}
+
 /** Resolves when the node is Ready. Errors: `TIMEOUT`, naming the pending step; `SETUP` if the supervisor exits. */
 export async function waitUntilClusterReady(options: ReadyOptions): Promise<Node | undefined> {
-  const { paths, plan, clock, progress, signal, withinMs = READY_WITHIN_MS } = options;
-  const until = clock.monotonic() + withinMs;
+  const { paths, plan, clock, progress, signal } = options;
+  const deadline = startDeadline(options);
   const step = progress.step('waiting for nats-server');
   // Earlier exits, such as the restarts of a key rotation, say nothing about this start.
   const tooManyCrashes = countCrashes(paths) + MAX_CRASHES;
   let waiting = 'nats-server';
   let unanswered = 0;
   let connected: ConnectedWorld | undefined;
-  const mayBeRemovedUntil = Math.min(until - 1_000, clock.monotonic() + REMOVAL_KNOWN_MS);
+  const mayBeRemovedUntil = clock.monotonic() + Math.min(deadline.leftMs() - 1_000, REMOVAL_KNOWN_MS);
   const unlessRemoved = (error: unknown) => {
     const mayBeRemoved = isReplicated(paths.nats) && clock.monotonic() < mayBeRemovedUntil;
     if (!(mayBeRemoved && hasCode(error, 'UNAUTHORIZED'))) throw error;
     return clock.sleep(REFUSED_POLL_MS, signal).then(() => undefined);
   };
   try {
-    while (clock.monotonic() < until && !signal.aborted) {
+    while (deadline.leftMs() > 0 && !signal.aborted) {
       if (!options.isSupervised()) throw supervisorExitedError(paths);
       // The host of a member exits until the others are back.
       if (countCrashes(paths) >= tooManyCrashes && !isReplicated(paths.nats)) throw crashLoopError(paths);
       connected ??= await tryConnect(paths, clock, signal).catch(unlessRemoved);
       if (connected) {
-        const leftMs = Math.max(1, until - clock.monotonic());
+        const leftMs = Math.max(1, deadline.leftMs());
         const node = await fetchNode(connected, plan, Math.min(requestTimeoutMs(unanswered), leftMs));
         if (node === undefined) unanswered += 1;
         if (node && isReady(node) && isLocalAgentReady(paths)) return node;
@@ -86,7 +106,7 @@ export async function waitUntilClusterReady(options: ReadyOptions): Promise<Node
   const damage = hold ? `\nOn this member, ${hold.description}. ${holdAdvice(hold)}` : '';
   throw new TroupeError(
     'TIMEOUT',
-    `not ready within ${withinMs / 1_000} s, still waiting for ${waiting}${hint}${damage}${logTails(paths)}`,
+    `not ready within ${deadline.limitMs() / 1_000} s, still waiting for ${waiting}${hint}${damage}${logTails(paths)}`,
   );
 }
 

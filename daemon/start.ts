@@ -348,7 +348,9 @@ async function durabilityOf(
     withinMs: 5_000,
   });
   try {
-    return await world.store.durability(Object.values(bucketsOf(plan.cluster)));
+    // The bucket of the events is in memory, so a restart of nats-server loses it until a host creates it again.
+    const { objects, leases } = bucketsOf(plan.cluster);
+    return await world.store.durability([objects, leases]);
   } finally {
     await nats.close();
   }

@@ -17,7 +17,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
 import { declareApi, parseApiListen, parseTlsSans } from '../gateway/flag.ts';
 import { declareJoin, type JoinFlags, runJoinCommand } from '../join/command.ts';
-import { contextFileOf, joinIfNeeded } from '../join/foreground.ts';
+import { contextFileOf, inheritedFlags, joinIfNeeded } from '../join/foreground.ts';
 import { hasJoinToken } from '../join/token-source.ts';
 import { declareAudit, parseAuditFlags } from '../up/audit-flags.ts';
 import { declareClusterLimits, parseClusterLimits } from '../up/cluster-limit-flags.ts';
@@ -63,14 +63,17 @@ export const command: CommandDefinition<HostFlags> = {
     const plan = flags.directory ? readPlan(statePaths(flags.directory)) : undefined;
     const syncAlways = flags.directory ? privateServerSyncs(statePaths(flags.directory), plan) : undefined;
     const replicas = parseReplicasFlag(flags.replicas, 'host');
-    const liveness = parseLivenessFlags(flags, 'host') ?? plan?.liveness;
     const services = parseServiceRangeFlags(flags, 'host') ?? plan?.services;
     const loadBalancerPool = parseLoadBalancerPool(flags, 'host') ?? plan?.loadBalancerPool;
     const apiListen = parseApiListen(flags, 'host');
     const tlsSans = parseTlsSans(flags, 'host') ?? plan?.tlsSans;
-    const audit = parseAuditFlags(flags, 'host') ?? plan?.audit;
+    // A mistyped flag must not use up the token.
+    for (const parse of [parseLivenessFlags, parseAuditFlags]) parse(flags, 'host');
     const { signal } = io;
     await joinIfNeeded({ ...own, name, contextFile, trace });
+    const all = plan ? flags : { ...inheritedFlags(stateDirectory), ...flags };
+    const liveness = parseLivenessFlags(all, 'host') ?? plan?.liveness;
+    const audit = parseAuditFlags(all, 'host') ?? plan?.audit;
     // A supervised cluster's own host is the only one that manages the keys in its directory.
     const hasJoined = hasJoinToken(flags, io) && !readPlan(statePaths(stateDirectory));
     const directory = flags.directory ?? (hasJoined ? stateDirectory : undefined);
@@ -80,7 +83,7 @@ export const command: CommandDefinition<HostFlags> = {
     const ports = { clock, trace, signal };
     const historyRetention = parseHistoryRetention(flags, 'host') ?? plan?.historyRetention;
     const factRetention = parseFactRetention(flags, 'host') ?? plan?.factRetention;
-    const limits = { ...plan?.clusterLimits, ...parseClusterLimits(flags, 'host') };
+    const limits = { ...plan?.clusterLimits, ...parseClusterLimits(all, 'host') };
     const given = { limits, historyRetention, replicas, liveness, services, loadBalancerPool, apiListen };
     limitHeapGrowth();
     collectStreamBuffers();

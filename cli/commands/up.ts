@@ -19,8 +19,6 @@ import {
   parseWebsocketListen,
   WEBSOCKET_PORT,
 } from '../../daemon/listen.ts';
-import { CLUSTER_FLAGS } from '../../daemon/members/invitation.ts';
-import { isReplicated } from '../../daemon/members/list.ts';
 import { directoryFlag } from '../../daemon/printed-command.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { type ClusterKeyDirectory, readKeyDirectory } from '../../daemon/signing/keys.ts';
@@ -69,7 +67,6 @@ import {
   declareSavedFlags,
   droppedLine,
   type ForgetFlags,
-  flagName,
   inheritedLine,
   type MergedFlags,
   mergeFlags,
@@ -154,7 +151,10 @@ function declare(on: Command): void {
     .option('--nats-keys <path>', 'use the servers and keys from "troupe nats create"')
     .option('--sync-always', 'sync every write before acknowledging it (default)')
     .option('--no-sync-always', 'sync every two minutes instead, so a power cut can lose writes')
-    .option('--wait <duration>', 'maximum time to wait for readiness', '60s')
+    .option(
+      '--wait <duration>',
+      'maximum time to wait for readiness (default: 60s, after up to 10m for a join)',
+    )
     .option('-y, --yes', 'do not ask before a restart of nats-server loses messages in memory')
     .addOption(on.createOption('--supervise').hideHelp());
   declareSavedFlags(on);
@@ -247,11 +247,12 @@ async function printSummary(session: Session, up: StartedCluster, change: Change
   const websocket = websocketLine(up);
   if (websocket) session.print(websocket);
   if (dropped.length > 0) session.print(droppedLine(dropped));
-  if (!previous || changed.length === 0) return;
+  if (!previous || !isChanged) return;
   if (changed.includes('--node-taint')) logWarnings(progress, [TAINTS_UNCHANGED]);
-  const shared = CLUSTER_FLAGS.map(flagName).filter((flag) => changed.includes(flag));
-  if (shared.length > 0 && !previous.joined && isReplicated(up.paths.nats))
-    logWarnings(progress, [`give the same ${shared.join(', ')} to the other members, one at a time`]);
+  if (!previous.joined) {
+    const { shareSettings } = await import('../up/shared-settings.ts');
+    logWarnings(progress, await shareSettings(session, { ...up, previous, changed }));
+  }
   logWarnings(progress, await oldAddressWarnings(session, up, previous, oldNats));
 }
 
@@ -355,8 +356,8 @@ async function startFromFlags(session: Session, given: StartOptions): Promise<St
   // "troupe nats context" gives this name to the cluster's own context.
   if (!external && (NATS_URL || (NATS_CONTEXT && NATS_CONTEXT !== `troupe-${cluster}`)))
     progress.log('NATS_URL and NATS_CONTEXT do not apply to "troupe up": use --server or --context');
-  const withinMs = parseDuration(flags.wait ?? '60s');
-  if (!withinMs || withinMs <= 0)
+  const withinMs = flags.wait === undefined ? undefined : (parseDuration(flags.wait) ?? 0);
+  if (withinMs !== undefined && withinMs <= 0)
     throw new UsageError(`invalid --wait "${flags.wait}": use a duration such as 30s`, 'up');
   const { node, systemd } = flags;
   if (flags.apiOnly && (flags.runtime || flags.criSocket || flags.listen || keys || external))

@@ -43,7 +43,7 @@ export async function up(session: Session, line: DockerInvocation): Promise<numb
   const { inherited, dropped, flags, ...outer } = outerSettings(line);
   const server = givenConnectionFlag(line.globals) ?? (namesServer(line) && '--server or TROUPE_SERVER');
   if (server) throw refusal(server, OWN_NATS);
-  const withinMs = parseDuration(String(flags.wait));
+  const withinMs = parseDuration(String(flags.wait ?? '60s'));
   if (!withinMs || withinMs <= 0)
     throw new UsageError(`invalid --wait "${flags.wait}": use a duration such as 30s`, 'up');
   if (inherited.length > 0) session.warn(inheritedLine(inherited));

@@ -18,6 +18,7 @@ import { silentTrace } from '../../messaging/system/index.ts';
 import { hasCode, orElse } from '../../schemas/errors.ts';
 import { withoutSecrets } from '../errors.ts';
 import { accountChecks } from './account-checks.ts';
+import { auditChecks, hostAudits } from './audit-check.ts';
 import { expiryChecks } from './expiry-checks.ts';
 import { ownNodeChecks } from './node-checks.ts';
 import { objectChecks } from './object-checks.ts';
@@ -150,6 +151,7 @@ async function storeChecks(world: World, cluster: string, clientFlags: string): 
       ...retention,
       ...(await accountChecks(world.store, cluster)),
       ...(exists ? await expiryChecks(world, cluster) : []),
+      ...auditChecks(await hostAudits(world, cluster).catch(() => [])),
       ...(await streamChecks(world.bus, cluster)),
       await consumerCheck(world, cluster),
       ...(exists ? await objectChecks(world, cluster, clientFlags) : []),

@@ -14,7 +14,7 @@ import { forgetTlsSans } from '../gateway/forget-names.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
 import { TAINTS_UNCHANGED } from '../up/node-flags.ts';
-import { droppedLine, inheritedLine, mergeFlags } from '../up/remembered-flags.ts';
+import { droppedLine, flagName, inheritedLine, mergeFlags, type SavedFlags } from '../up/remembered-flags.ts';
 import { checkRuntime, parseSettings, type SettingFlags } from '../up/settings.ts';
 import { givenNodeConnection } from './connection.ts';
 import { hasJoinToken, readJoinToken, type TokenFlags } from './token-source.ts';
@@ -64,10 +64,13 @@ export async function runJoinCommand(
     role === 'node'
       ? await givenNodeConnection(session, token?.cluster ?? previous?.cluster ?? cluster, hasContext)
       : undefined;
-  const plan = {
-    ...parseSettings(merged.flags, role, parseRuntime(merged.flags, role), previous, directory),
-    flags: merged.saved,
+  const planWith = (inherited: SavedFlags) => {
+    const { flags: all, saved } = mergeFlags({ ...inherited, ...merged.flags });
+    const names = Object.keys(inherited).filter((name) => !(name in merged.flags));
+    if (names.length > 0) session.warn(`using the cluster's flags: ${names.map(flagName).join(', ')}`);
+    return { ...parseSettings(all, role, parseRuntime(all, role), previous, directory), flags: saved };
   };
+  const plan = planWith({});
   await checkRuntime(plan);
   const name = flags.name ?? previous?.joined?.name ?? defaultName(role);
   const { startJoined } = await import('../../daemon/join/start.ts');
@@ -82,6 +85,7 @@ export async function runJoinCommand(
     signal: io.signal,
     withinMs,
     plan,
+    planWith,
     basedOn: previous,
   });
   if (flags.forget?.includes('tlsSan')) await forgetTlsSans(session, statePaths(directory));
@@ -90,6 +94,12 @@ export async function runJoinCommand(
   const how = started.wasRunning ? running : started.isRejoin ? 'has rejoined' : 'has joined';
   session.print(`${role} "${name}" ${how} cluster "${started.cluster}"`);
   if (merged.dropped.length > 0) session.print(droppedLine(merged.dropped));
+  if (role === 'host' && previous) {
+    const paths = statePaths(directory);
+    const { shareSettings } = await import('../up/shared-settings.ts');
+    const change = { paths, previous, plan: committedPlan(paths)!, changed: merged.changed };
+    for (const warning of await shareSettings(session, change)) session.warn(`WARNING: ${warning}`);
+  }
   session.print(`It runs in the background; troupe stop --directory ${shellWord(directory)} stops it.`);
   return 0;
 }

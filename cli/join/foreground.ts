@@ -2,17 +2,19 @@
 // the token on the first start and the saved credential afterwards. It retries until the cluster is reachable, because
 // computers boot in any order.
 
-import { existsSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { credsFile, hasJoined, joinCluster } from '../../daemon/join/join.ts';
 import { lockDirectory } from '../../daemon/state/directory-lock.ts';
 import { createStateDirectory, type StateDirectory, statePaths } from '../../daemon/state/state-directory.ts';
+import { INHERITED_FLAGS } from '../../daemon/state/state-files.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
 import { exponential, onCodes, type RetryPolicy, retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Io } from '../io.ts';
+import type { SavedFlags } from '../up/remembered-flags.ts';
 import { hasJoinToken, readJoinToken, type TokenFlags } from './token-source.ts';
 
 const RETRY_DELAY = exponential(100, 2_000);
@@ -66,8 +68,20 @@ export async function joinIfNeeded(options: ForegroundJoinOptions): Promise<void
     retryIf: onCodes('UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS', 'CONFLICT'),
     onRetry: (error) => trace.log('warn', 'has not joined yet', { message: (error as Error).message }),
   };
-  await retry(policy, signal, () => joinCluster({ token, role, name, paths, contextFile, clock, signal }));
+  const inherit = (inherited: SavedFlags) =>
+    writeFileSync(join(paths.directory, INHERITED_FLAGS), `${JSON.stringify(inherited, null, 2)}\n`, {
+      flush: true,
+    });
+  await retry(policy, signal, () =>
+    joinCluster({ token, role, name, paths, contextFile, clock, signal, inherit }),
+  );
   trace.log('info', 'has joined', { role, name, cluster: token.cluster });
+}
+
+/** The flags that a foreground host got from the cluster when it joined. */
+export function inheritedFlags(directory: string): SavedFlags {
+  const file = join(directory, INHERITED_FLAGS);
+  return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as SavedFlags) : {};
 }
 
 /** A join may only replace the context of an earlier join in the same directory. Errors: `SETUP`. */

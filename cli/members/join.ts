@@ -1,14 +1,15 @@
 // `troupe up --join`: makes a new computer or a node a member.
 
+import { adoptSettings, CLUSTER_FLAGS, listenerFlags } from '../../daemon/join/inherited-settings.ts';
 import type { JoinToken } from '../../daemon/join/token-text.ts';
 import { parseListenFlag } from '../../daemon/listen.ts';
-import { CLUSTER_FLAGS } from '../../daemon/members/invitation.ts';
 import { finishJoin, joinAsMember, type MemberJoinOptions, undoJoin } from '../../daemon/members/join.ts';
 import { type MemberList, ownRemoval, readMembership } from '../../daemon/members/list.ts';
 import { awaitPendingPromotion, checkCanPromote } from '../../daemon/members/promotion.ts';
 import { hostPort } from '../../daemon/nats-server/index.ts';
 import { computerName } from '../../daemon/node/computer-name.ts';
 import { directoryFlag } from '../../daemon/printed-command.ts';
+import { logWarnings } from '../../daemon/reporting.ts';
 import { lockDirectory } from '../../daemon/state/directory-lock.ts';
 import { committedPlan } from '../../daemon/state/plan-trial.ts';
 import { type ClusterPlan, statePaths } from '../../daemon/state/state-directory.ts';
@@ -48,7 +49,7 @@ export async function joinAndStart<Flags extends MemberJoinFlags, Started>(
   const before = committedPlan(paths);
   if (before?.joined?.role === 'node') {
     checkCanPromote(paths, before, token, flags.node);
-    const withinMs = parseDuration(flags.wait ?? '60s');
+    const withinMs = flags.wait === undefined ? undefined : parseDuration(flags.wait);
     await awaitPendingPromotion({ ...ports, systemd: flags.systemd, withinMs }, before);
   }
   const plan = committedPlan(paths);
@@ -71,7 +72,13 @@ export async function joinAndStart<Flags extends MemberJoinFlags, Started>(
   const { self, list } = await joinAsMember(options);
   try {
     const own = { node: self.name, listen: hostPort(self.address, self.port) };
-    const started = await start({ ...list.flags, ...flags, ...own }, plan);
+    const listeners = await listenerFlags(list, self.address, flags, (name, where) =>
+      logWarnings(progress, [`${flagName(name)} is not inherited, because ${where} is in use: pass another`]),
+    );
+    const inherited = { ...(await adoptSettings(paths, list)), ...listeners };
+    const names = Object.keys(inherited).filter((name) => !(name in flags));
+    if (names.length > 0) progress.log(`using the cluster's flags: ${names.map(flagName).join(', ')}`);
+    const started = await start({ ...inherited, ...flags, ...own }, plan);
     finishJoin(directory);
     return started;
   } catch (error) {

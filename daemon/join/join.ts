@@ -22,8 +22,9 @@ import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { loadContext, saveContext } from '../context.ts';
 import { saveSigningKeys, writePrivate } from '../nats-server/index.ts';
 import type { KeyFiles } from '../nats-server/key-files.ts';
-import type { StateDirectory } from '../state/state-directory.ts';
+import type { ClusterPlan, StateDirectory } from '../state/state-directory.ts';
 import { saveIssuedCredentials, saveNodeCa } from './credential-files.ts';
+import { adoptHostSettings, type InheritedSettings } from './inherited-settings.ts';
 import type { JoinToken } from './token-text.ts';
 
 /** A login over TLS takes four round trips. */
@@ -40,6 +41,8 @@ export interface JoinOptions {
   readonly paths: StateDirectory;
   /** Where to write the context file. Default: in the state directory. */
   readonly contextFile?: string;
+  /** Gets the flags that a host inherits, before its credential is saved. After its error, the join can be repeated. */
+  readonly inherit?: (flags: NonNullable<ClusterPlan['flags']>) => void;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
@@ -57,6 +60,8 @@ export async function joinCluster(options: JoinOptions): Promise<void> {
   const request = { publicKey, ...(role === 'host' && { sealTo: seal.publicKey }) };
   const joined = (await sendJoinRequest(options, request)) as JoinReply;
   const { servers = token.servers, keys } = joined;
+  if (joined.settings)
+    options.inherit?.(await adoptHostSettings(paths, options.name, joined.settings as InheritedSettings));
   if (keys) await saveSigningKeys(paths.nats, seal.open(keys.text, keys.by));
   saveIssuedCredentials(creds, joined, seed);
   rmSync(keyFile(paths, role), { force: true });

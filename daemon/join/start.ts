@@ -34,13 +34,15 @@ import { waitForMember } from './member-readiness.ts';
 import { joinPreflight } from './preflight.ts';
 import type { JoinToken } from './token-text.ts';
 
-export interface StartJoinedOptions extends Omit<JoinOptions, 'paths' | 'token'> {
+export interface StartJoinedOptions extends Omit<JoinOptions, 'paths' | 'token' | 'inherit'> {
   /** Not needed if this computer has joined before, or is a node of the user's own NATS servers. */
   readonly token: JoinToken | undefined;
   /** A node's connection options, which replace the saved ones. */
   readonly connection?: Context | 'forget';
   readonly directory: string;
   readonly plan: PlanSettings;
+  /** Returns `plan` with the flags that a host inherits from the cluster. */
+  readonly planWith?: (inherited: NonNullable<ClusterPlan['flags']>) => PlanSettings;
   /** The plan whose remembered flags are part of `plan`. */
   readonly basedOn?: ClusterPlan;
   readonly withinMs: number;
@@ -171,14 +173,21 @@ async function joinWithToken(options: StartJoinedOptions, isNew: boolean): Promi
     throw new UsageError(role === 'node' ? `${how}; on your own NATS servers, pass --server` : how, role);
   }
   const paths = createStateDirectory(directory);
+  let { plan } = options;
+  let isAdmitted = false;
+  const inherit: JoinOptions['inherit'] = (flags) => {
+    isAdmitted = true;
+    plan = options.planWith?.(flags) ?? plan;
+  };
   try {
-    await joinCluster({ ...options, token, paths });
+    await joinCluster({ ...options, token, paths, inherit });
   } catch (error) {
-    // A failed join leaves no files behind.
-    if (isNew) await removeStateFiles(paths.directory, { joined: { role } }, []);
+    // A failed join leaves no files behind, except the key to which the cluster has given the name.
+    if (isNew || (isAdmitted && !readPlan(paths)))
+      await removeStateFiles(paths.directory, { joined: { role } }, isAdmitted ? [`${role}.nk`] : []);
     throw error;
   }
-  writeJoinedPlan(options, paths, token.cluster);
+  writeJoinedPlan({ ...options, plan }, paths, token.cluster);
 }
 
 function writeJoinedPlan(

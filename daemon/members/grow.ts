@@ -30,7 +30,14 @@ import type { PrivateStore } from '../store/maintenance.ts';
 import { streamName } from '../store/object-stream.ts';
 import { describeDamage } from '../store/replica-damage.ts';
 import { withScratchDirectory } from '../store/scratch-directory.ts';
-import { type ClusterMember, type Membership, ownEntry, replicasFor, writeMembership } from './list.ts';
+import {
+  type ClusterMember,
+  type Membership,
+  ownEntry,
+  replicasFor,
+  routeAdvice,
+  writeMembership,
+} from './list.ts';
 import { unlessRefused } from './list-store.ts';
 import { copyTimeMs, raiseReplicas } from './replication.ts';
 import { memberServerOptions } from './server-options.ts';
@@ -59,7 +66,7 @@ export async function grow(store: PrivateStore, membership: Membership, running:
       maintenance: true,
     });
     await using target = new StoreAccounts(store, [clustered.url]);
-    await checkIsEmpty(store, target);
+    await checkIsEmpty(store, target, grown.list.members);
     const replicas = replicasFor(grown.list);
     const early = await copyAhead(store, running, target, replicas);
     const memoryStreams = await streamsInMemory(store, running);
@@ -127,12 +134,17 @@ async function streamsInMemory(store: PrivateStore, { url }: NatsServer): Promis
 }
 
 /** Waits for a leader. After a crash during a copy, the joining member still has a part of it, and must start anew. */
-async function checkIsEmpty({ clock }: PrivateStore, target: StoreAccounts): Promise<void> {
+async function checkIsEmpty(
+  { clock }: PrivateStore,
+  target: StoreAccounts,
+  members: readonly ClusterMember[],
+): Promise<void> {
   const existing = await retry(unlessRefused(clock, ELECTION_MS), undefined, (attempt) =>
     target.streamNames(electionTimeoutMs(attempt)),
   ).catch((cause: unknown) => {
-    const check = 'check that the members can reach each other on their route ports';
-    throw new TroupeError('UNAVAILABLE', `the NATS servers elected no leader: ${check}`, { cause });
+    throw new TroupeError('UNAVAILABLE', `the NATS servers elected no leader: ${routeAdvice(members)}`, {
+      cause,
+    });
   });
   if (existing.length > 0)
     throw new TroupeError('SETUP', 'the copy of the store was interrupted. Nothing was lost: join again');

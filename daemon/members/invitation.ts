@@ -2,44 +2,15 @@
 // first creates the list.
 
 import { TroupeError } from '../../schemas/errors.ts';
+import { sameJson } from '../../schemas/json.ts';
+import { settingsForMember } from '../join/inherited-settings.ts';
 import { storeKey } from '../nats-server/encryption.ts';
 import type { NatsServer } from '../nats-server/index.ts';
 import type { ClusterPlan } from '../state/state-directory.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
-import { type MemberList, type Membership, serverUrls, writeMembership } from './list.ts';
+import { type Membership, serverUrls, writeMembership } from './list.ts';
 import { connectAdmin, readList, writeList } from './list-store.ts';
 import { createRouteKey, newMember } from './server-options.ts';
-
-/** The flags of `troupe up` that configure the whole cluster, and must be the same on every host. */
-export const CLUSTER_FLAGS = [
-  'nodeMonitorGracePeriod',
-  'nodeEvictionRate',
-  'historyRetention',
-  'historyMaxBytes',
-  'factRetention',
-  'clusterCidr',
-  'serviceClusterIpRange',
-  'serviceNodePortRange',
-  'loadBalancerPool',
-  'maxReplicas',
-  'maxClusterPods',
-  'terminatedPodGcThreshold',
-];
-
-/** Further flags that a joining member inherits, unless it has its own. */
-const DEFAULT_FLAGS = [
-  'backupInterval',
-  'backupRetention',
-  'backupDirectory',
-  'backupKeys',
-  'backupRepositoryConfig',
-];
-
-function inheritedFlags({ flags = {}, backups }: ClusterPlan): MemberList['flags'] {
-  const names = [...CLUSTER_FLAGS, ...DEFAULT_FLAGS];
-  const inherited = Object.fromEntries(Object.entries(flags).filter(([name]) => names.includes(name)));
-  return backups && !backups.streams ? { ...inherited, backupStreams: false } : inherited;
-}
 
 /** Errors: `CONFLICT` while a member is joining. */
 export async function createList(store: PrivateStore, plan: ClusterPlan, server: NatsServer): Promise<void> {
@@ -52,7 +23,7 @@ export async function createList(store: PrivateStore, plan: ClusterPlan, server:
   const list = {
     members: [self],
     removed: before?.removed ?? [],
-    flags: inheritedFlags(plan),
+    ...settingsForMember(plan),
     encrypted: storeKey(directory) !== undefined,
   };
   await createRouteKey(directory);
@@ -68,7 +39,6 @@ export async function updateFlags(
 ): Promise<void> {
   await using admin = await connectAdmin(store, serverUrls(membership));
   const { list, revision } = (await readList(admin, store.cluster))!;
-  const flags = inheritedFlags(plan);
-  if (JSON.stringify(flags) !== JSON.stringify(list.flags))
-    await writeList(admin, store.cluster, { list: { ...list, flags }, revision });
+  const updated = JSON.parse(JSON.stringify({ ...list, ...settingsForMember(plan) })) as typeof list;
+  if (!sameJson(updated, list)) await writeList(admin, store.cluster, { list: updated, revision });
 }

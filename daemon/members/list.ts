@@ -7,8 +7,9 @@ import type { SelfIssued } from '../../actors/cluster/joining/key-holder.ts';
 import { hostPort, isLoopback } from '../../messaging/nats-server/configuration.ts';
 import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import type { InheritedSettings } from '../join/inherited-settings.ts';
 import { directoryFlag } from '../printed-command.ts';
-import type { ClusterPlan } from '../state/state-directory.ts';
+import { readPlan, statePaths } from '../state/state-directory.ts';
 
 export interface ClusterMember {
   /** The name of its node. */
@@ -35,12 +36,11 @@ export interface RemovedMember extends Pick<ClusterMember, 'name' | 'server' | '
 /** Starts the reason of a member that was removed before it had finished joining. */
 export const JOIN_FAILED = 'joining failed';
 
-export interface MemberList {
+/** The settings that a joining member inherits are those of the last member to invite one, or to change them. */
+export interface MemberList extends InheritedSettings {
   readonly members: readonly ClusterMember[];
   /** The most recently removed members. */
   readonly removed: readonly RemovedMember[];
-  /** The flags of `troupe up` that a joining member inherits: those of the last member to invite one. */
-  readonly flags: NonNullable<ClusterPlan['flags']>;
   /** True if every member must encrypt its store. */
   readonly encrypted: boolean;
   /** Set while `troupe restore` replaces the objects. No member runs its host or agent then. */
@@ -114,6 +114,11 @@ export function serverUrls(membership: Membership): string[] {
   return [...(own ? [own] : []), ...otherMembers(membership).filter(({ joining }) => !joining)].map(urlOf);
 }
 
+export function routeAdvice(members: readonly ClusterMember[]): string {
+  const routes = members.map(({ name, address, routePort }) => `${hostPort(address, routePort)} (${name})`);
+  return `check that the members can reach each other on their route ports, TCP ${routes.join(', ')}`;
+}
+
 export const replicasFor = ({ members }: MemberList): number => Math.min(members.length, MAX_REPLICAS);
 
 export const quorumOf = (size: number): number => Math.floor(size / 2) + 1;
@@ -166,6 +171,8 @@ export function withRemoved(list: MemberList, servers: readonly string[], reason
 /** `nats` is the server's directory. */
 export function removedError(membership: Membership, nats: string): TroupeError {
   const { reason } = ownRemoval(membership)!;
+  if (readPlan(statePaths(dirname(nats)))?.joined)
+    return new TroupeError('SETUP', `this machine stays a node (${reason}): the command can be repeated`);
   return new TroupeError(
     'SETUP',
     `this machine is not a member (${reason}): run "troupe down${directoryFlag(dirname(nats))}" before it joins again`,

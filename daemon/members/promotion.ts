@@ -3,13 +3,13 @@ import { existsSync, readFileSync } from 'node:fs';
 import { readCreds } from '../../messaging/nats/trust.ts';
 import { isPortFree } from '../../messaging/nats-server/process.ts';
 import { poll } from '../../messaging/retry.ts';
-import { TroupeError } from '../../schemas/errors.ts';
+import { orElse, TroupeError } from '../../schemas/errors.ts';
 import { changeFlags } from '../change-flags.ts';
 import { credsFile } from '../join/join.ts';
 import type { JoinToken } from '../join/token-text.ts';
 import { hostPort } from '../nats-server/index.ts';
 import { directoryFlag } from '../printed-command.ts';
-import { READY_WITHIN_MS } from '../ready.ts';
+import { READY_WITHIN_MS, startDeadline } from '../ready.ts';
 import {
   buildClusterPlan,
   checkSameRuntime,
@@ -121,16 +121,21 @@ async function untilTimeout(
   options: WaitOptions,
   wait: (signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
-  const { directory, clock, signal, withinMs = READY_WITHIN_MS } = options;
+  const { directory, clock, signal } = options;
+  const deadline = startDeadline({ ...options, paths: statePaths(directory) });
   const late = new AbortController();
-  const timer = clock.after(withinMs, () => late.abort());
+  const watch = (): void => {
+    timer = clock.after(POLL_MS, () => (orElse(0, deadline.leftMs) > 0 ? watch() : late.abort()));
+  };
+  let timer!: ReturnType<typeof clock.after>;
+  watch();
   try {
     await wait(AbortSignal.any([signal, late.signal]));
   } catch (cause) {
     if (!late.signal.aborted) throw cause;
     const membership = readMembership(statePaths(directory).nats);
     const waiting = (membership && describeJoin(ownEntry(membership))) ?? 'the host and the agent';
-    const text = `not ready within ${withinMs / 1_000} s, still waiting for ${waiting}`;
+    const text = `not ready within ${deadline.limitMs() / 1_000} s, still waiting for ${waiting}`;
     throw new TroupeError('TIMEOUT', text, { cause });
   } finally {
     timer.cancel();

@@ -22,6 +22,7 @@ import { subjectsOf } from '../../messaging/subjects.ts';
 import { keepAccountsCurrent } from '../../migrations/state-directory/accounts.ts';
 import { sameJson } from '../../schemas/json.ts';
 import type { Context } from '../context.ts';
+import { settingsForHost } from '../join/inherited-settings.ts';
 import { revokeFormerCredential } from '../members/former-credential.ts';
 import { readMembership, serverUrls } from '../members/list.ts';
 import { keepRemovedRevoked } from '../members/removed-credentials.ts';
@@ -103,8 +104,12 @@ function startWithClusterKeys(options: SigningHandlerOptions, nats: string): { s
   const encryptKeyFilesFor = hasOwnServer
     ? (sealTo: string) => sealText(JSON.stringify(readKeyFiles(nats)), sealTo)
     : undefined;
+  const hostSettings = () => {
+    const plan = readPlan(statePaths(directory!));
+    return plan && settingsForHost(plan);
+  };
   const handlers: { stop(): void }[] = [
-    new JoinHandler({ ...shared, signSystem, ca, encryptKeysFor: share, encryptKeyFilesFor }),
+    new JoinHandler({ ...shared, signSystem, ca, encryptKeysFor: share, encryptKeyFilesFor, hostSettings }),
     new TrustHandler(shared),
     application,
     new KeyHolder({ ...shared, cluster, directory: directory!, reloadGateway }),

@@ -37,6 +37,10 @@ export const ERASING_PLAN = 'up.json.erasing';
 const PLAN_DRAFT = /^up\.json\.\d+\.new$/;
 /** Exists while `troupe restore` creates the store. */
 export const FIRST_RESTORE = 'nats/first-restore';
+/** The policy that a member or host got when it joined. */
+export const AUDIT_POLICY = 'nats/audit-policy.json';
+/** The flags that a foreground host got when it joined. */
+export const INHERITED_FLAGS = 'inherited-flags.json';
 /** The folder in which a restore saves the store that it replaces. */
 export const REPLACED_STORES = 'replaced-stores';
 /** The folder of the backups that the user has not scheduled. Unlike those in `backups`, they go with the store. */
@@ -62,6 +66,7 @@ const UNPLANNED = fileNames(REPLACED_STORES, ID_FILE);
 const DEMO = fileNames('mirrors.json registry-*', processFiles('demo'));
 const STORE = fileNames(
   FIRST_RESTORE,
+  AUDIT_POLICY,
   DEFAULT_BACKUPS,
   DEFAULT_BACKUPS_PID,
   inside('nats', `nats-server.conf nats-server.pid nats-server.log.* ${processFiles('nats-server')}`),
@@ -74,7 +79,7 @@ const STORE = fileNames(
 const credentialFiles = (role: string): RegExp =>
   fileNames(
     `context.json ${role}.creds ${role}.nk ${role}-token.creds`,
-    role === 'host' ? 'system.creds' : 'connection.json node-ca.crt',
+    role === 'host' ? `system.creds ${INHERITED_FLAGS}` : 'connection.json node-ca.crt',
   );
 
 function plannedFiles({ joined }: ComputerMembership): RegExp[] {

@@ -181,8 +181,8 @@ test('a joined host serves requests, and with signing keys admits nodes while th
 test('rejects the name of a live node, and lets the node itself rejoin with its saved credential', async () => {
   const { token } = await newToken({ uses: 2 });
   for (const name of ['n1', 'n2']) {
-    expect(await joinError('node', name, token)).toBe(
-      `Error from server (AlreadyExists): node "${name}" already exists`,
+    expect(await joinError('node', name, token)).toMatch(
+      new RegExp(`^Error from server \\(AlreadyExists\\): node "${name}" already exists: .*, run "troupe `),
     );
   }
   const running = await join('node', 'n2', token);

@@ -57,6 +57,7 @@ async function whileListening<T>(port: number, work: () => Promise<T>): Promise<
 async function expectRefused(result: ReturnType<typeof promote>, message: RegExp): Promise<void> {
   const { code, stderr } = await result;
   expect(stderr).toMatch(message);
+  expect(stderr).not.toContain('troupe down');
   expect(code).not.toBe(0);
   expect(nodeState()).toEqual(before);
   expect([serverProcesses(paths.nats), existsSync(paths.nats)]).toEqual([[], false]);

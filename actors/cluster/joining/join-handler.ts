@@ -33,6 +33,8 @@ export interface JoinHandlerOptions extends SigningOptions {
   readonly signSystem: SignCredential;
   /** Returns the current CA certificates of the NATS servers. */
   readonly ca?: () => string | undefined;
+  /** Returns the settings that a joining host inherits. */
+  readonly hostSettings?: () => object | undefined;
   /** Returns the cluster's keys, encrypted for one public key. */
   readonly encryptKeysFor: (sealTo: string) => Sealed;
   /** The same for the key files of a member. Absent on a host that is not a member's. */
@@ -58,6 +60,8 @@ export interface JoinReply {
   readonly ca?: string;
   /** The cluster's keys. Sent only to a signing host. */
   readonly keys?: Sealed;
+  /** The settings to inherit. Sent only to a host that joins. */
+  readonly settings?: object;
 }
 
 const QUEUE_GROUP = 'q';
@@ -149,7 +153,8 @@ export class JoinHandler {
     const member = { role, name, publicKey, token: id, credentialMs, expiresAt, ...(signs && { signs }) };
     await this.write(member, before?.revision ?? 0);
     trace.log('info', `${role} "${name}" joins`, { token: id });
-    const joined = await this.issueCredential(member);
+    const settings = role === 'host' ? this.options.hostSettings?.() : undefined;
+    const joined = { ...(await this.issueCredential(member)), settings };
     return signs ? { ...joined, keys: encryptKeysFor(sealTo!) } : joined;
   }
 
@@ -186,7 +191,10 @@ export class JoinHandler {
   /** Throws ALREADY_EXISTS if a running host has this name. The first host never joins, so it has no member record. */
   private async checkHostNameFree(host: string): Promise<void> {
     if (!(await isHostResponding(host, { ...this.options, withinMs: HOST_PING_TIMEOUT_MS }))) return;
-    throw new TroupeError('ALREADY_EXISTS', `host "${host}" already exists`);
+    throw new TroupeError(
+      'ALREADY_EXISTS',
+      `host "${host}" already exists, and is running: choose another name`,
+    );
   }
 
   private async renew(message: Message): Promise<JoinReply> {

@@ -124,7 +124,11 @@ export function checkMemberNameFree(
   const { expiresAt = 0, credentialMs = 0 } = before ?? {};
   const isStarting = now < expiresAt - credentialMs + NODE_STARTUP_MS;
   const isAlive = role === 'node' ? isStarting || (node !== undefined && isReady(node)) : expiresAt > now;
-  if (isAlive) throw new TroupeError('ALREADY_EXISTS', `${role} "${name}" already exists`);
+  if (!isAlive) return;
+  const cause = before ? 'another key has a credential for this name' : 'it is Ready';
+  const command = before ? `troupe credential revoke ${role}/${name}` : `troupe delete node ${name}`;
+  const fix = `Choose another name or, if that machine was erased, run "${command}"`;
+  throw new TroupeError('ALREADY_EXISTS', `${role} "${name}" already exists: ${cause}. ${fix}`);
 }
 
 function isReady({ status }: Node): boolean {

@@ -78,6 +78,12 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
     'lab/machines/',
   ],
   'It needs an address that other machines can reach.': ['cli/access/loopback.ts'],
+  '`specs/system/member-settings.spec.ts` runs it.': [
+    'actors/cluster/joining/member.ts: credential revoke ‹role›/‹name›',
+  ],
+  'It needs a lost member whose Node is still Ready.': [
+    'actors/cluster/joining/member.ts: delete node ‹name›',
+  ],
   '`specs/system/faults-alerts.spec.ts` runs it.': ['cli/doctor/node-checks.ts'],
   '`specs/system/restore-nodes.spec.ts` runs it.': ['cli/up/lost-nodes.ts'],
   '`specs/system/restore-undo.spec.ts` runs it.': [

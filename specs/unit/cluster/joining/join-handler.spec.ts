@@ -143,10 +143,12 @@ test("reserves a node's name while it is alive, and lets a new key replace a los
   const former = newKey();
   await join('n1', former);
   // The node is still starting.
-  expect((await join('n1')).message).toBe('node "n1" already exists');
+  expect((await join('n1')).message).toMatch(
+    /^node "n1" already exists: another key .*"troupe credential revoke node\/n1"$/,
+  );
   await putNode('n1', 'True');
   await clock.advance(60_000);
-  expect((await join('n1')).message).toBe('node "n1" already exists');
+  expect((await join('n1')).message).toContain('"troupe credential revoke node/n1"');
   await putNode('n1', 'Unknown');
   await join('n1', former);
   expect(revoked).toEqual([]);
@@ -158,7 +160,9 @@ test("reserves a node's name while it is alive, and lets a new key replace a los
 test("reserves a host's name while its credential is valid", async () => {
   const { clock, join } = await setup({ role: 'host', uses: 5, expiresAt: 1e15 });
   await join('h1', newKey(), 'host');
-  expect((await join('h1', newKey(), 'host')).message).toBe('host "h1" already exists');
+  expect((await join('h1', newKey(), 'host')).message).toMatch(
+    /^host "h1" already exists: another key .*"troupe credential revoke host\/h1"$/,
+  );
   await clock.advance(HOUR_MS + 60_000);
   expect((await join('h1', newKey(), 'host')).jwt).toBeDefined();
 });
@@ -166,7 +170,9 @@ test("reserves a host's name while its credential is valid", async () => {
 test('reserves the name of the first host, which never joined, while it responds', async () => {
   const { join, host, used } = await setup({ role: 'host' });
   const pings = host.subscribe(subjects.hostPresence('h1'), (message) => message.respond(new Uint8Array(0)));
-  expect((await join('h1', newKey(), 'host')).message).toBe('host "h1" already exists');
+  expect((await join('h1', newKey(), 'host')).message).toBe(
+    'host "h1" already exists, and is running: choose another name',
+  );
   expect(await used()).toBe(0);
   pings.unsubscribe();
   expect((await join('h1', newKey(), 'host')).jwt).toBeDefined();
@@ -218,7 +224,9 @@ test("gives a Ready node's name only to the member with that node's key", async 
   await join('n2', key);
   await putNode('n2', 'True');
   const asMember = (publicKey: string) => join('n2', publicKey, 'node', 't2', { member: true, sealTo });
-  expect(await asMember(newKey())).toMatchObject({ message: 'node "n2" already exists' });
+  expect(await asMember(newKey())).toMatchObject({
+    message: expect.stringContaining('node "n2" already exists: it is Ready'),
+  });
   expect(await asMember(key)).toMatchObject({ text: `key files for ${sealTo}` });
   expect(await asMember(key)).toMatchObject({ text: `key files for ${sealTo}` });
 });
@@ -226,7 +234,9 @@ test("gives a Ready node's name only to the member with that node's key", async 
 test('frees the name of a node whose credential was revoked, even if the node is still Ready', async () => {
   const { bucket, clock, join, putNode } = await setup({ uses: 2 });
   await putNode('n2', 'True');
-  expect(await join('n2')).toMatchObject({ message: 'node "n2" already exists' });
+  expect(await join('n2')).toMatchObject({
+    message: expect.stringMatching(/it is Ready.*"troupe delete node n2"/),
+  });
   const expiresAt = clock.now() + HOUR_MS;
   const member = {
     role: 'node',
