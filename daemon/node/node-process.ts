@@ -28,6 +28,7 @@ import type { Clock, Trace, World } from '../../messaging/ports.ts';
 import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { systemRandom } from '../../messaging/system/index.ts';
 import { migrateStateDirectory } from '../../migrations/state-directory/index.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import { chooseSnapshotter } from '../checks/disk-checks.ts';
 import { logProblems } from '../checks/preflight.ts';
 import { realProbe } from '../checks/probe.ts';
@@ -36,6 +37,7 @@ import { type Context, loadContext } from '../context.ts';
 import { keepCredentialRenewed } from '../join/renewal.ts';
 import { storeDirectoryId } from '../state/directory-id.ts';
 import { lockDirectory } from '../state/directory-lock.ts';
+import { committedPlan } from '../state/plan-trial.ts';
 import { clearReadyMarker, writeReadyMarker } from '../state/ready-marker.ts';
 import { checkLocation } from '../state/relocation.ts';
 import {
@@ -241,10 +243,22 @@ async function startNodeAgent(options: AgentStartOptions, connection: NodeConnec
   const isAlone = plan.privateServer === true && !plan.listen;
   superviseAgent(node, options, { isFixed: config.nodeIp !== undefined, isAlone });
   return {
-    ready: node.agent.ready,
+    ready: node.agent.ready.then(() => checkNewPauseImage(node, paths, plan.sandboxImage)),
     stop: () => node.stop(),
     drain: () => drainNode(node, { ...location, log: (line) => world.trace.log('warn', line) }),
   };
+}
+
+/** Only the next pod would need it, when the change of flags can no longer be undone. Errors: `SETUP`. */
+async function checkNewPauseImage(
+  node: RealNode,
+  paths: StateDirectory,
+  image: string | undefined,
+): Promise<void> {
+  if (image === undefined || image === committedPlan(paths)?.sandboxImage) return;
+  await node.ensureImage(image).catch((cause: Error) => {
+    throw new TroupeError('SETUP', `--pause-image: cannot pull "${image}": ${cause.message}`, { cause });
+  });
 }
 
 /** An agent that has not adopted its pods may be waiting for the runtime, so they terminate after it has stopped. */

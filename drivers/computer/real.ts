@@ -115,6 +115,8 @@ export interface RealNode {
   readonly agent: ManagedAgent;
   /** The InternalIP. */
   readonly address: string;
+  /** Pulls the image unless the node has it. Errors: those of the runtime. */
+  ensureImage(image: string): Promise<void>;
   /** Containers and containerd keep running. */
   stop(): Promise<void>;
 }
@@ -197,6 +199,9 @@ async function startComponents(shutdown: AbortController, options: SettledOption
   return {
     agent,
     address: computerInfo.address,
+    async ensureImage(image) {
+      if (!(await runtime.imageStatus(image))) await runtime.pullImage(image);
+    },
     async stop() {
       lock?.release();
       await agent.stop({ leavePods: true });

@@ -12,7 +12,14 @@ import {
   newServerCertificate,
 } from '../../daemon/nats-server/certificate.ts';
 import { CONTAINERD_VERSIONS, linkContainerd2 } from '../support/containerd-2.ts';
-import { busybox, type RealCluster, startMirror, startRealCluster, until } from '../support/real-cluster.ts';
+import {
+  busybox,
+  type RealCluster,
+  startMirror,
+  startRealCluster,
+  troupe,
+  until,
+} from '../support/real-cluster.ts';
 
 jest.setTimeout(120_000);
 
@@ -103,6 +110,11 @@ test.each(CONTAINERD_VERSIONS)(
       await cluster.restarted('containerd', containerd);
       await runPod(cluster, 'direct', host);
       expect(await containerOf(cluster, 'mirrored')).toBe(container);
+      const change = ['--directory', cluster.directory, '--pause-image', `${host}/nope:1`];
+      const refused = await troupe(['up', '--detach', ...change]);
+      expect(refused.stderr).toMatch(/the flags were not changed[\s\S]*--pause-image: cannot pull/);
+      expect(await readFile(path.join(cluster.directory, 'up.json'), 'utf8')).not.toContain('nope');
+      await runPod(cluster, 'afterwards', host);
       const read = (name: string) => readFile(path.join(cluster.directory, name), 'utf8');
       for (const name of ['up.json', 'node.log', 'node/containerd/containerd.log'])
         expect(await read(name)).not.toMatch(/first.{1,4}secret|second secret/);
