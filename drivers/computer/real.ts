@@ -196,18 +196,15 @@ async function startComponents(shutdown: AbortController, options: SettledOption
       await waitForNetwork(runtime, clock, signal);
     },
   });
-  return {
-    agent,
-    address: computerInfo.address,
-    async ensureImage(image) {
-      if (!(await runtime.imageStatus(image))) await runtime.pullImage(image);
-    },
-    async stop() {
-      lock?.release();
-      await agent.stop({ leavePods: true });
-      shutdown.abort();
-    },
+  const stop = async () => {
+    lock?.release();
+    await agent.stop({ leavePods: true });
+    shutdown.abort();
   };
+  const ensureImage = async (image: string) => {
+    if (!(await runtime.imageStatus(image))) await runtime.pullImage(image);
+  };
+  return { agent, address: computerInfo.address, ensureImage, stop };
 }
 
 function natsRelayOf(
