@@ -8,7 +8,7 @@ import { raiseReplicas } from '../../../daemon/members/replication.ts';
 import { createRouteKey } from '../../../daemon/members/server-options.ts';
 import { MemberSupervision } from '../../../daemon/members/supervision.ts';
 import { prepareTrust, readKeyFiles, saveKeyFiles, serverPaths } from '../../../daemon/nats-server/index.ts';
-import { type ClusterPlan, createStateDirectory } from '../../../daemon/state/state-directory.ts';
+import { type ClusterPlan, createStateDirectory, writePlan } from '../../../daemon/state/state-directory.ts';
 import { StoreAccounts } from '../../../daemon/store/inventory.ts';
 import type { PrivateStore } from '../../../daemon/store/maintenance.ts';
 import { streamName } from '../../../daemon/store/object-stream.ts';
@@ -70,7 +70,8 @@ export class BareMember {
     const stop = new AbortController();
     const { signal } = stop;
     const paths = this.#paths;
-    const plan = { cluster: CLUSTER, node: this.name, privateServer: true } as ClusterPlan;
+    const plan = { cluster: CLUSTER, node: this.name, bridge: '', privateServer: true } as ClusterPlan;
+    writePlan(paths, plan);
     const skipping = { ...clock, monotonic: () => clock.monotonic() + this.#skippedMs };
     const log = (line: string) => void this.log.push(line);
     const saveContexts = async () => {};
