@@ -208,6 +208,7 @@ export const NOT_COMMANDS = [
   "cli/commands/sim.ts: or kubernetes (default: the scenario's",
   'cli/resources.ts: ‹verb› resource resource/<resource_name>',
   'cli/run.ts: ‹version›',
+  'cli/shared-flags/administrator.ts: ‹command›',
   'daemon/node/embedded-computer.ts: command',
   'daemon/gateway/certificates.ts',
   'daemon/nats-server/trust-files.ts',

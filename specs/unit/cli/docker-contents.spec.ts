@@ -279,6 +279,8 @@ describe('advice from the container', () => {
     // The flag works below a --mount, which the advice adds.
     'cli/docker/advice.ts: up --encryption-key-file FILE',
     'daemon/rotation/store-key-rotation.ts: up --encryption-key-file FILE',
+    // The command in a container is of the same release as its supervisor.
+    'daemon/supervision/plan-request.ts: stop --keep-containers',
     // The image has these programs.
     'drivers/storage/real-snapshots/restic.ts: doctor --fix',
     'messaging/nats-server/install-advice.ts: doctor --fix',
