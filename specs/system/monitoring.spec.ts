@@ -378,10 +378,12 @@ describe("with the Prometheus chart's role and jobs", () => {
       // The quota is 10 ms for each period. A throttled period has used it up.
       [`${cpu('usage_seconds')} / ${cpu('cfs_throttled_periods')}`, 0.008, 1],
       [`${cpu('usage_seconds')} / ${cpu('cfs_periods')}`, 0, 0.013],
+      [`${cpu('cfs_throttled_periods')} / ${cpu('cfs_periods')}`, 0.01, 1.01],
+      // Prometheus 2 extrapolates each young counter by itself, by up to 1.1 intervals, so this ratio can exceed 1.
       [
         `${rate('cpu_cfs_throttled_periods', 'container!=""')} / ${rate('cpu_cfs_periods', 'container!=""')}`,
         0.01,
-        1.01,
+        2,
       ],
       [rate('network_transmit_bytes', 'pod=~".+"'), 1_000, 4 * MIB],
     ];
