@@ -7,7 +7,7 @@ import { contextPath, DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemo
 import { apiAuthoritySecret } from '../../daemon/gateway/certificates.ts';
 import { collectStreamBuffers, limitHeapGrowth } from '../../daemon/heap.ts';
 import { runHost } from '../../daemon/host-process.ts';
-import { joinedName } from '../../daemon/join/join.ts';
+import { joinedName } from '../../daemon/join/saved-credential.ts';
 import { computerName } from '../../daemon/node/computer-name.ts';
 import { privateServerSyncs, readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { untilReleased } from '../../daemon/supervision/standby.ts';

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { contextPath, DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
 import { collectStreamBuffers } from '../../daemon/heap.ts';
-import { joinedName } from '../../daemon/join/join.ts';
+import { joinedName } from '../../daemon/join/saved-credential.ts';
 import { computerName } from '../../daemon/node/computer-name.ts';
 import { runNode } from '../../daemon/node/node-process.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';

@@ -6,7 +6,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { loadContext } from '../../daemon/context.ts';
-import { credsFile, hasJoined, joinCluster } from '../../daemon/join/join.ts';
+import { credsFile, hasJoined } from '../../daemon/join/saved-credential.ts';
 import { lockDirectory } from '../../daemon/state/directory-lock.ts';
 import { createStateDirectory, type StateDirectory, statePaths } from '../../daemon/state/state-directory.ts';
 import { INHERITED_FLAGS } from '../../daemon/state/state-files.ts';
@@ -61,6 +61,7 @@ export async function joinIfNeeded(options: ForegroundJoinOptions): Promise<void
   await checkMayReplace(contextFile, paths);
   using _lock = await lockDirectory(directory);
   const token = await readJoinToken(flags, io, role);
+  const { joinCluster } = await import('../../daemon/join/join.ts');
   const { signal } = io;
   const policy: RetryPolicy = {
     clock,

@@ -2,7 +2,7 @@
 // credential for that key, and saves the credential and the context in private files for the host or agent. A computer
 // that joined before, or was interrupted while joining, reuses its key, which proves that it owns its name.
 import { existsSync, readFileSync, rmSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { requestFirstResponder } from '../../actors/cluster/joining/first-responder.ts';
 import type { JoinReply, Sealed } from '../../actors/cluster/joining/join-handler.ts';
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
@@ -19,12 +19,13 @@ import { exponential, linear, onCodes, retry } from '../../messaging/retry.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { loadContext, saveContext } from '../context.ts';
+import { saveContext } from '../context.ts';
 import { saveSigningKeys, writePrivate } from '../nats-server/index.ts';
 import type { KeyFiles } from '../nats-server/key-files.ts';
 import type { ClusterPlan, StateDirectory } from '../state/state-directory.ts';
 import { saveIssuedCredentials, saveNodeCa } from './credential-files.ts';
 import { adoptHostSettings, type InheritedSettings } from './inherited-settings.ts';
+import { credsFile, keyFile } from './saved-credential.ts';
 import type { JoinToken } from './token-text.ts';
 
 /** A login over TLS takes four round trips. */
@@ -81,30 +82,6 @@ export async function requestMemberKeys(options: JoinOptions): Promise<KeyFiles>
   })) as Sealed;
   return JSON.parse(seal.open(text, by)) as KeyFiles;
 }
-
-/** Returns true if a saved credential exists and has not expired. It cannot detect a revocation. */
-export function hasJoined(paths: StateDirectory, role: JoinRole, now: number): boolean {
-  const creds = credsFile(paths, role);
-  if (!existsSync(creds)) return false;
-  const { expiresAt = Number.POSITIVE_INFINITY } = readCreds(readFileSync(creds, 'utf8'), creds);
-  return expiresAt > now;
-}
-
-/** The name that the saved credential is valid for, whatever the hostname is now, if the context uses it. */
-export async function joinedName(
-  paths: StateDirectory,
-  role: JoinRole,
-  contextFile: string,
-): Promise<string | undefined> {
-  const creds = credsFile(paths, role);
-  const used = (await loadContext(contextFile).catch(() => undefined))?.creds;
-  if (!used || resolve(used) !== resolve(creds) || !existsSync(creds)) return undefined;
-  const { name } = readCreds(readFileSync(creds, 'utf8'), creds);
-  return name.startsWith(`${role}-`) ? name.slice(role.length + 1) : undefined;
-}
-
-export const credsFile = ({ directory }: StateDirectory, role: JoinRole) => join(directory, `${role}.creds`);
-export const keyFile = ({ directory }: StateDirectory, role: JoinRole) => join(directory, `${role}.nk`);
 
 /** The key is saved before the request, so that a retry after a lost reply has the same identity. */
 function loadOrCreateKey(paths: StateDirectory, role: JoinRole): UserKeys {

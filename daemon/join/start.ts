@@ -29,9 +29,10 @@ import { undoUnfinishedTrial } from '../supervision/plan-trial-recovery.ts';
 import { isAlive, SUPERVISE } from '../supervision/roles.ts';
 import { spawnRole } from '../supervision/supervised-process.ts';
 import { UsageError } from '../usage-error.ts';
-import { hasJoined, type JoinOptions, joinCluster } from './join.ts';
+import { type JoinOptions, joinCluster } from './join.ts';
 import { waitForMember } from './member-readiness.ts';
 import { joinPreflight } from './preflight.ts';
+import { hasJoined } from './saved-credential.ts';
 import type { JoinToken } from './token-text.ts';
 
 export interface StartJoinedOptions extends Omit<JoinOptions, 'paths' | 'token' | 'inherit'> {

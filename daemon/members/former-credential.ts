@@ -9,7 +9,7 @@ import { deletePlainRecord, readPlainRecord } from '../../actors/runtime/index.t
 import { readCreds } from '../../messaging/nats/trust.ts';
 import type { Trace } from '../../messaging/ports.ts';
 import { exponential, retryUntilAborted } from '../../messaging/retry.ts';
-import { credsFile } from '../join/join.ts';
+import { credsFile } from '../join/saved-credential.ts';
 import { readPlan, type StateDirectory } from '../state/state-directory.ts';
 
 /** A revocation with the role `node` would let another machine take the name. */

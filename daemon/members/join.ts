@@ -9,7 +9,8 @@ import { isPortFree } from '../../messaging/nats-server/process.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { retry } from '../../messaging/retry.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { credsFile, keyFile, requestMemberKeys } from '../join/join.ts';
+import { requestMemberKeys } from '../join/join.ts';
+import { credsFile, keyFile } from '../join/saved-credential.ts';
 import type { JoinToken } from '../join/token-text.ts';
 import {
   hostPort,

@@ -5,7 +5,7 @@ import { isPortFree } from '../../messaging/nats-server/process.ts';
 import { poll } from '../../messaging/retry.ts';
 import { orElse, TroupeError } from '../../schemas/errors.ts';
 import { changeFlags } from '../change-flags.ts';
-import { credsFile } from '../join/join.ts';
+import { credsFile } from '../join/saved-credential.ts';
 import type { JoinToken } from '../join/token-text.ts';
 import { hostPort } from '../nats-server/index.ts';
 import { directoryFlag } from '../printed-command.ts';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { credsFile } from '../../daemon/join/join.ts';
+import { credsFile } from '../../daemon/join/saved-credential.ts';
 import { encodeJoinToken, parseJoinToken } from '../../daemon/join/token-text.ts';
 import { ownEntry, readMembership } from '../../daemon/members/list.ts';
 import { supervisorPid } from '../../daemon/start.ts';

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { saveContext } from '../../../daemon/context.ts';
-import { joinedName } from '../../../daemon/join/join.ts';
+import { joinedName } from '../../../daemon/join/saved-credential.ts';
 import { statePaths } from '../../../daemon/state/state-directory.ts';
 import { credsText, newSeeds, newUser, userJwt } from '../../../messaging/nats/trust.ts';
 
