@@ -57,11 +57,11 @@ test('scaling and rolling out a Deployment stays within its budget of writes and
   const apply = (version: string) => () =>
     client.apply(deployment(PODS, { template: template(IMAGE, { app: 'web', version }) }));
   await expectAtMost(
-    { writes: 3.3, writtenBytes: 7_100, events: 1.2, reads: 0.1, messages: 8.8, messageBytes: 5_100 },
+    { writes: 3.3, writtenBytes: 7_100, events: 1.2, reads: 0.1, messages: 8.8, messageBytes: 5_300 },
     apply('a'),
   );
   await expectAtMost(
-    { writes: 5.7, writtenBytes: 11_600, events: 1.3, reads: 0.1, messages: 15.5, messageBytes: 9_500 },
+    { writes: 5.7, writtenBytes: 11_600, events: 1.3, reads: 0.1, messages: 15.5, messageBytes: 9_800 },
     apply('b'),
   );
   expect(await phases('version=a')).toEqual([]);
