@@ -257,7 +257,11 @@ export class ImageStore {
   }
 
   async addReceipt(receipt: Receipt, { id }: Pick<KeptImage, 'id'>, node: Node): Promise<void> {
-    await this.#publish(this.#receiptSubject(receipt, id, node), encode(computerOf(node)));
+    const subject = this.#receiptSubject(receipt, id, node);
+    await this.#publish(subject, encode(computerOf(node)));
+    // A delivery can end after its image was dropped, and nothing else would delete the receipt.
+    const has = (part: string) => this.#get({ last_by_subj: this.#subjects.image(id, part) });
+    if (!(await has('image')) && !(await has('archive'))) await this.#purge(subject);
   }
 
   async hasReceipt(receipt: Receipt, { id }: KeptImage, node: Node): Promise<boolean> {

@@ -83,8 +83,11 @@ describe.each([
     const later = await spec.addNode('n2');
     await later.has('b:v1');
     expect(later.received[0]!.digests).toContain(digestOf(base));
+    const [last] = (await spec.store.catalog()).images;
     await spec.troupe('remove', 'b:v1');
-    expect(await spec.storedBytes()).toBe(0);
+    // As a delivery does that ends after the removal.
+    await spec.store.addReceipt('node', last!, { metadata: { name: 'n2', uid: 'late' } } as never);
+    await holds('nothing is stored', async () => (await spec.storedBytes()) === 0);
   });
 });
 
