@@ -59,7 +59,7 @@ describe('with restart-on-change, a wrong password', () => {
   });
 
   test('stays rejected after an undo, which is not the advice', async () => {
-    await rollout().undo();
+    await expect(rollout().undo()).rejects.toThrow('a rollback restores no values');
     await advance(10);
     expect([await kubectlStatus(), await uids()]).toEqual(['failed', serving]);
     const text = await causeText(world.cluster, await web().get());
@@ -97,7 +97,7 @@ test('a template that returns while its pod is still there is tried again', () =
 
 test('an outage that begins when a slow pod subscribes does not reject it', async () => {
   await deploy();
-  world.traffic.get('web')!.outage = { from: world.now + 20_000, until: Infinity };
+  world.traffic.get('web')!.outage = { from: world.now + 20_000, until: world.now + 400_000 };
   await release({ ...SOUND, subscribesAfterMs: 20_000 });
   expect(await verdict(700)).toMatchObject({ status: 'True', reason: 'WorkCompared' });
 });
