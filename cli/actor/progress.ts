@@ -85,8 +85,7 @@ function summaryOf(verb: BulkVerb, result: BulkProgress, dryRun = false): string
 function adviceFor(verb: BulkVerb, { actors, unchanged, failures }: BulkProgress): string | undefined {
   if (verb === 'send' && failures.some(({ code }) => code === 'STEP_FAILED'))
     return 'A call whose handler or mutation has thrown is kept for "troupe actor retry", so do not send it again.';
-  if (verb === 'edit' && actors > 0 && unchanged === actors)
-    return 'The patch has changed nothing. Handlers read only "state", as in {"state":{"FIELD":...}}.';
+  if (verb === 'edit' && actors > 0 && unchanged === actors) return 'The patch has changed nothing.';
   return undefined;
 }
 

@@ -39,7 +39,7 @@ import type { ResourceHost } from '../registry/registry.ts';
 import { resultHeaders } from '../verbs/result-headers.ts';
 import { CHECK_EDIT, type EditPreview, YIELD } from './actor-control.ts';
 import { checkStored } from './condition.ts';
-import { edited, hasHandlers, patchWarnings, paused, resumed } from './operated-record.ts';
+import { edited, hasHandlers, paused, resumed } from './operated-record.ts';
 
 /** How long a request waits for the actor's owner, which it can do without. */
 const OWNER_MS = 1_000;
@@ -140,7 +140,7 @@ async function update(
       result,
       warnings: [
         ...warnings,
-        ...patchWarnings(before, edit, result),
+        ...(edit.context && result === 'unchanged' ? ['the patch changes nothing'] : []),
         ...(operation === 'edit' && result === 'configured' ? handlerWarnings(current.record) : []),
       ],
     }),

@@ -41,7 +41,7 @@ export function resumed(record: ActorRecord): ActorRecord {
 
 /**
  * The actor's owner completes the edit as it does an upgrade: it starts and stops timers and invocations, and computes
- * the status. Returns the same record for an edit without effect. Errors: `CONFLICT`.
+ * the status. Returns the same record for an edit without effect. Errors: `CONFLICT`, `INVALID`.
  */
 export function edited({ record, revision }: LoadedRecord, edit: ActorEdit): ActorRecord {
   const { object, actor } = record;
@@ -52,6 +52,7 @@ export function edited({ record, revision }: LoadedRecord, edit: ActorEdit): Act
   if (actor.quarantine || outboxOf(record)?.isDeleted)
     throw new TroupeError('CONFLICT', `the machine of ${name} no longer runs; it can only be deleted`);
   const context = mergePatch(actor.context, edit.context ?? {}) as typeof actor.context;
+  if (hasHandlers(record)) checkHandlersRead(context, actor.context);
   const isSame = hasHandlers(record)
     ? HANDLERS_FIELDS.every((field) => sameJson(context[field], actor.context[field]))
     : sameJson(context, actor.context);
@@ -101,19 +102,17 @@ function withoutClearedFields(context: Context, before: Context): Context {
   return { ...context, fields: fields.filter((field) => has(context, field) || !has(before, field)) };
 }
 
-/** Says so if the patch, or a part of it, has no effect. */
-export function patchWarnings(
-  before: ActorRecord,
-  { context }: ActorEdit,
-  result: 'configured' | 'unchanged',
-): string[] {
-  if (!context) return [];
-  const stray = hasHandlers(before) && Object.keys(context).find((field) => !HANDLERS_FIELDS.includes(field));
-  if (!stray) return result === 'unchanged' ? ['the patch changes nothing'] : [];
+/** A field beside `state` would have no effect. Errors: `INVALID`. */
+function checkHandlersRead(context: Context, before: Context): void {
+  const stray = Object.keys(context).find(
+    (field) => !HANDLERS_FIELDS.includes(field) && !sameJson(context[field], before[field]),
+  );
+  if (stray === undefined) return;
   const field = JSON.stringify(stray.slice(0, 64));
-  return [
-    `the patch's field ${field} has no effect: handlers read only "state", as in {"state":{${field}:...}}`,
-  ];
+  throw new TroupeError(
+    'INVALID',
+    `the patch cannot set the field ${field}: handlers read only "state", as in {"state":{${field}:...}}`,
+  );
 }
 
 function movedTo(value: unknown, [key, ...rest]: readonly string[]): unknown {

@@ -231,15 +231,27 @@ describe('an edit', () => {
     expect(await state()).toMatchObject({ cents: 500, mails: 1 });
   });
 
-  test.each([
-    [{ cents: 5 }, 'field "cents" has no effect'],
-    [{ state: { cents: 0 } }, 'changes nothing'],
-  ])('says that %j has no effect', async (context, text) => {
+  test('says that a patch changes nothing', async () => {
     const { run, api, Cart, cart, warnings } = await start();
+    const { context } = await run(cart.edit({}));
     await run(cart.edit({ context }));
-    expect(warnings).toEqual([expect.stringContaining(text)]);
+    expect(warnings).toEqual([expect.stringContaining('changes nothing')]);
     expect(await run(api.actors(Cart, { all: true }).edit({ context }))).toMatchObject({ unchanged: 1 });
   });
+
+  test.each([{ cents: 5 }, { cents: 5, state: { step: 'paid' } }])(
+    'refuses %j, because handlers would not read a part of it',
+    async (context) => {
+      const { run, api, Cart, cart, state } = await start();
+      const before = await state();
+      await expect(run(cart.edit({ context }))).rejects.toMatchObject({
+        code: 'INVALID',
+        message: expect.stringContaining('{"state":{"cents":...}}'),
+      });
+      expect(await run(api.actors(Cart, { all: true }).edit({ context }))).toMatchObject({ failed: 1 });
+      expect(await state()).toEqual(before);
+    },
+  );
 });
 
 test('a client that may not confirm errors never gets one whose call is kept', async () => {
