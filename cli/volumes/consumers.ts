@@ -68,9 +68,10 @@ export async function consumersAhead(
   return [...found.values()];
 }
 
-/** Names the consumers that cannot go back, because no object manages them. */
-export async function warnOfUndeclared(session: Session, { claim, moment }: RestoredData): Promise<void> {
+/** Names the consumers that cannot go back, because no object manages them. Resolves to true if there are any. */
+export async function warnOfUndeclared(session: Session, { claim, moment }: RestoredData): Promise<boolean> {
   const { client, store = {} } = await session.connection();
+  let hasAny = false;
   for (const stream of (await client.list(STREAMS, { namespace: claim.metadata.namespace })).items) {
     const names = await undeclaredSince(jetStreamOf(store), stream as NatsStream, moment.at).catch(
       (error: Error) => {
@@ -83,7 +84,9 @@ export async function warnOfUndeclared(session: Session, { claim, moment }: Rest
         `Warning: consumer ${name} may be ahead of the data of claim ${pathOf(claim)}, and has no NatsConsumer, ` +
           `so it does not go back. Create it again with a start time of ${timestamp(moment.at)} or earlier`,
       );
+    hasAny ||= names.length > 0;
   }
+  return hasAny;
 }
 
 /** JetStream retains a consumer whose object is deleted, so the next object would continue ahead of the data. */

@@ -64,7 +64,7 @@ export async function restoreNamedClaims(
   if (restores.length > 0) await restoreClaims(session, restores, flags);
 }
 
-/** Resolves to the restores to carry out. Only a user who is asked can accept a snapshot that may not be the best. */
+/** Resolves to the restores to carry out. Only a user who is asked can accept a doubtful snapshot or a loss. */
 async function approve(
   session: Session,
   plan: readonly PlannedClaim[],
@@ -92,11 +92,17 @@ async function approve(
     return [];
   });
   for (const one of ahead) for (const line of describeAhead(one, keepConsumers)) session.warn(line);
+  let maySkip = false;
   for (const data of keepConsumers ? [] : restoredData(restores)) {
     await warnOfDeleted(session, data);
-    await warnOfUndeclared(session, data);
+    if (await warnOfUndeclared(session, data)) maySkip = true;
   }
   if (dryRun || restores.length === 0) return [];
+  if (maySkip && yes)
+    throw refusal(
+      'nothing was restored, because a consumer that cannot go back would skip messages. Delete it, give it a ' +
+        'NatsConsumer with "adopt: true", pass --keep-consumers, or confirm in a terminal without --yes',
+    );
   const rewinds = !keepConsumers && ahead.some(({ gap }) => gap.canRewind);
   const effect = effectOf(restores, rewinds);
   await requireConsent(session.io, { command: 'volume', yes, effect, declined: 'nothing was restored' });

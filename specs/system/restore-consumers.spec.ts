@@ -113,16 +113,14 @@ test('a rollback delivers the later messages again, and counts those that are go
   // The object must have seen the deliveries, or it could not mistake going back for a loss.
   await untilStatus('natsstreams', 'plain', ({ last_seq }) => last_seq === 6);
 
-  const { code, stdout, stderr } = await cluster.troupe(
-    'volume',
-    'restore',
-    'data',
-    '--snapshot',
-    'early',
-    '--yes',
-  );
+  const rollBack = () => cluster.troupe(...'volume restore data --snapshot early --yes'.split(' '));
+  expect(await rollBack()).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('consumer plain/own may be ahead'),
+  });
+  await apps.consumers.delete('plain', 'own');
+  const { code, stdout, stderr } = await rollBack();
   expect([code, stderr]).toEqual([0, expect.not.stringContaining('idle')]);
-  expect(stderr).toContain('consumer plain/own may be ahead');
   expect(stdout).toContain('stream "purged" has lost 2 messages after sequence 2');
   expect(stdout).toContain('stream "queue" has lost 4 messages after sequence 2');
   for (const name of ['plain', 'fresh']) {

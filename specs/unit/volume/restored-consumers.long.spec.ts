@@ -48,11 +48,11 @@ class Orders extends Shop {
   }
 
   /** Resolves to the sequences that it has acknowledged. */
-  async work(count = 100): Promise<number[]> {
+  async work(count = 100, consumer = BOOKER): Promise<number[]> {
     const jetStream = jetStreamOf(this.of('worker').store);
-    const taken = await this.clock.until(jetStream.fetch(BOOKER, { count, bytes: 1e6, waitMs: 0 }));
+    const taken = await this.clock.until(jetStream.fetch(consumer, { count, bytes: 1e6, waitMs: 0 }));
     const receipts = taken.map(({ receipt }) => receipt);
-    await this.clock.until(jetStream.ack(BOOKER, receipts));
+    await this.clock.until(jetStream.ack(consumer, receipts));
     return taken.map(({ sequence }) => sequence);
   }
 }
@@ -131,6 +131,29 @@ test('--keep-consumers names them, and leaves them where they are', async () => 
   const { code, text } = await shop.command(`${ROLL_BACK} --keep-consumers --yes`);
   expect([code, text]).toEqual([0, expect.stringContaining('does not get the messages of stream "ORDERS"')]);
   expect(await shop.work()).toEqual([]);
+});
+
+test("--yes restores nothing while a program's own consumer would skip messages", async () => {
+  const shop = await new Orders().start();
+  const own = { stream: 'ORDERS', consumer: 'own' };
+  const body = { stream_name: 'ORDERS', config: { durable_name: 'own' } };
+  await shop.clock.until(
+    jetStreamOf(shop.of('worker').store).manage({ ...own, verb: 'DURABLE.CREATE', body }),
+  );
+  await shop.work(16, own);
+  const volume = async () => (await shop.get('pvc', CLAIM)).spec.volumeName;
+  const before = await volume();
+  expect(await shop.command(`${ROLL_BACK} --yes`)).toEqual({
+    code: 1,
+    text: expect.stringMatching(/consumer ORDERS\/own may be ahead.*nothing was restored.*--keep-consumers/s),
+  });
+  expect([await volume(), await shop.work()]).toEqual([before, []]);
+  expect(await shop.command(`${ROLL_BACK} --yes --dry-run`)).toMatchObject({ code: 0 });
+
+  await shop.apply(declared('NatsConsumer', 'own', { stream_name: 'ORDERS', adopt: true }));
+  await shop.advanceSeconds(15);
+  expect(await shop.command(`${ROLL_BACK} --yes`)).toMatchObject({ code: 0 });
+  expect([await shop.work(), await shop.work(100, own)]).toEqual([from(7), from(1)]);
 });
 
 test('a deleted namespace comes back with its labels, and the consumers that have lost their objects are named', async () => {
