@@ -53,7 +53,7 @@ import {
 import { checkNamesAreFree } from './state/state-files.ts';
 import { applyStoreFlags, type StoreFlags } from './store-settings.ts';
 import { undoUnfinishedTrial } from './supervision/plan-trial-recovery.ts';
-import { isAlive, roleProcesses, SUPERVISE } from './supervision/roles.ts';
+import { isAlive, roleProcesses, SUPERVISE, serverProcesses } from './supervision/roles.ts';
 import { type StandbyProcess, spawnOnStandby, spawnRole } from './supervision/supervised-process.ts';
 import { environmentWarnings, hasInstalledUnit, startUnit } from './supervision/systemd-unit.ts';
 import { UsageError } from './usage-error.ts';
@@ -125,7 +125,8 @@ export async function bringUp(options: UpOptions): Promise<StartedCluster> {
   const external = usesExternalServer(plan) ? (options.external ?? (await savedServer(paths))) : undefined;
   if (plan.natsSigner) readSigningKey(plan.natsSigner, external);
   logWarnings(options.progress, await preflight(options.directory, plan, options.clock));
-  if (previous && usesUnit(options)) await options.beforeNatsRestart?.(previous, plan);
+  await using restart = natsRestart(options, plan);
+  if (previous && usesUnit(options)) await restart.prepare(previous);
   // Another program may have taken the directory during the checks.
   checkPlan(paths, plan, readPlan(paths));
   createStateDirectory(paths.directory);
@@ -177,14 +178,33 @@ async function changeRunning(
   await applyStoreFlags(options, previous, true);
   let supervisor = running ?? (await startSupervisor(options, previous));
   const request = { paths, clock, signal, withinMs, log: (line: string) => progress.log(line) };
-  let confirmed: Promise<void> | undefined;
-  const beforeNatsRestart = async () => (confirmed ??= options.beforeNatsRestart?.(previous, plan));
+  await using restart = natsRestart(options, plan);
+  const beforeNatsRestart = () => restart.prepare(previous);
   const movesToUnit = options.systemd && !hasInstalledUnit(paths.directory);
   if (movesToUnit) await beforeNatsRestart();
   if (isChanged) await changeFlags({ ...request, beforeNatsRestart }, options.basedOn ?? previous, plan);
   if (movesToUnit) progress.log('restarting all processes in the systemd unit; containers keep running');
   if (options.systemd) supervisor = await startSupervisor(options, plan);
-  return waitUntilUp(options, plan, supervisor, running !== undefined);
+  return await waitUntilUp(options, plan, supervisor, running !== undefined);
+}
+
+/** `prepare` asks the user, and then takes a member's turn, which lasts until the disposal. It acts only once. */
+function natsRestart(options: UpOptions, after: ClusterPlan) {
+  const { clock, signal, withinMs = READY_WITHIN_MS } = options;
+  const directory = statePaths(options.directory).nats;
+  let prepared: Promise<void> | undefined;
+  let turn: AsyncDisposable | undefined;
+  const prepare = async (before: ClusterPlan) => {
+    await options.beforeNatsRestart?.(before, after);
+    const membership = readMembership(directory);
+    if (!membership?.replicated || serverProcesses(directory).length === 0) return;
+    const { takeRestartTurn } = await import('./members/restart-turn.ts');
+    turn = await takeRestartTurn({ directory, cluster: before.cluster, clock, signal }, membership, withinMs);
+  };
+  return {
+    prepare: (before: ClusterPlan): Promise<void> => (prepared ??= prepare(before)),
+    [Symbol.asyncDispose]: async (): Promise<void> => turn?.[Symbol.asyncDispose](),
+  };
 }
 
 /** The system account's user comes from variables, which a later command need not have. */

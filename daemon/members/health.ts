@@ -26,6 +26,9 @@ export interface ServerHealth {
   readonly damage?: Damage;
 }
 
+export const isHealthy = ({ store }: Pick<ServerHealth, 'store'>): boolean =>
+  ['leader', 'current', 'none'].includes(store);
+
 export interface ClusterHealth {
   readonly members: readonly ServerHealth[];
   readonly hasQuorum: boolean;

@@ -45,6 +45,8 @@ export interface MemberList extends InheritedSettings {
   readonly encrypted: boolean;
   /** Set while `troupe restore` replaces the objects. No member runs its host or agent then. */
   readonly restoring?: true;
+  /** The server that a command is restarting. `until` is in epoch milliseconds, in case the command is killed. */
+  readonly restarting?: { readonly server: string; readonly until: number };
 }
 
 /** This computer's copy of the list. */

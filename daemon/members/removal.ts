@@ -8,7 +8,7 @@ import { directoryFlag } from '../printed-command.ts';
 import { describeStream, StoreAccounts } from '../store/inventory.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import { handOver } from './hand-over.ts';
-import { type ClusterHealth, checkQuorum, verifiedHealth } from './health.ts';
+import { type ClusterHealth, checkQuorum, isHealthy, verifiedHealth } from './health.ts';
 import { type ClusterMember, type Membership, quorumOf, serverUrls, urlOf, withRemoved } from './list.ts';
 import { connectAdmin, readList, unlessRefused, writeList } from './list-store.ts';
 import { stalePeers } from './replication.ts';
@@ -79,7 +79,7 @@ async function checkRemoval(
         `"troupe member reset${directoryFlag(dirname(store.directory))}" here, or add a member first`,
     );
   if (!health.hasQuorum) throw new TroupeError('UNAVAILABLE', 'the NATS servers have no leader');
-  const healthy = rest.filter((one) => ['leader', 'current', 'none'].includes(one.store));
+  const healthy = rest.filter(isHealthy);
   const copies = healthy.filter((one) => one.store !== 'none');
   if (healthy.length >= quorumOf(rest.length) && copies.length >= 2) return health;
   const others = rest.filter((one) => !healthy.includes(one));

@@ -84,6 +84,7 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
   'It needs a lost member whose Node is still Ready.': [
     'actors/cluster/joining/member.ts: delete node ‹name›',
   ],
+  '`specs/system/member-restart.spec.ts` runs it.': ['daemon/members/restart-turn.ts'],
   '`specs/system/faults-alerts.spec.ts` runs it.': ['cli/doctor/node-checks.ts'],
   '`specs/system/restore-nodes.spec.ts` runs it.': ['cli/up/lost-nodes.ts'],
   '`specs/system/restore-undo.spec.ts` runs it.': [

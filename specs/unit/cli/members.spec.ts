@@ -25,6 +25,7 @@ import {
   writeMembership,
 } from '../../../daemon/members/list.ts';
 import { takeRequest } from '../../../daemon/members/requests.ts';
+import { needsTurn } from '../../../daemon/members/restart-turn.ts';
 import { changeStore, recoverStoreChange } from '../../../daemon/members/store-change.ts';
 import { readKeyFiles, saveKeyFiles } from '../../../daemon/nats-server/index.ts';
 import { checkMemberPlan } from '../../../daemon/start.ts';
@@ -116,6 +117,34 @@ describe('health', () => {
     const servers = serversOf([1, 2, 3], [2]);
     Object.assign(servers[0]!.streams[0]!.cluster!.replicas![1]!, report);
     expect(healthOf('dev', membershipOf(listOf(3)), servers).members[2]!.store).toBe(store);
+  });
+
+  const restarting = { server: 's3', until: 30_000 };
+  const joining = { members: [member(1), member(2), { ...member(3), joining: true as const }] };
+
+  test.each([
+    ['all are healthy', 3, [1, 2, 3], [2, 3], {}, true],
+    ['only it is behind', 3, [1, 2, 3], [3], {}, true],
+    ['it does not respond', 3, [1, 3], [3], { restarting }, false],
+    ['the quorum is lost', 3, [2], [], { restarting }, false],
+    ['the other of two is down', 2, [2], [], {}, false],
+    ['a turn has expired', 3, [1, 2, 3], [2, 3], { restarting: { ...restarting, until: 1_000 } }, true],
+    ['another has its turn', 3, [1, 2, 3], [2, 3], { restarting }, /^SETUP member "m3" is restarting.* 29 s/],
+    ['another is down', 3, [1, 2], [2, 3], {}, /^SETUP member "m3" is unreachable/],
+    ['one of five is down', 5, [1, 2, 3, 4], [2, 3], {}, /^SETUP member "m5" is unreachable/],
+    ['another is behind', 3, [1, 2, 3], [2], {}, /^UNAVAILABLE member "m3" is behind/],
+    ['another is joining', 3, [1, 2, 3], [2, 3], joining, /^UNAVAILABLE member "m3" is still joining/],
+    ['there are two', 2, [1, 2], [2], {}, /^SETUP two members .* Add a third/],
+  ])('a restart of the second member when %s', (_, count, up, current, fields, expected) => {
+    const membership = { ...membershipOf({ ...listOf(count), ...fields }), self: 's2' };
+    const outcome = () => {
+      try {
+        return needsTurn(membership, healthOf('dev', membership, serversOf(up, current)), 1_000);
+      } catch (error) {
+        return `${(error as { code: string }).code} ${(error as Error).message}`;
+      }
+    };
+    expect(outcome()).toEqual(expected instanceof RegExp ? expect.stringMatching(expected) : expected);
   });
 });
 
