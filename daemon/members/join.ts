@@ -50,7 +50,7 @@ import {
 } from './list.ts';
 import { connectAdmin, readList, unlessRefused, writeList } from './list-store.ts';
 import { pendingPlan, removeServerFiles } from './promotion-files.ts';
-import { checkCanReplicate, newMember, withUnreservedRoutePort } from './server-options.ts';
+import { checkCanReplicate, newMember, withUnreservedPorts } from './server-options.ts';
 
 /** Long enough for another member's join, which this one waits for. */
 const QUEUE_MS = 180_000;
@@ -120,7 +120,7 @@ export async function joinAsMember(
       }
       checkCanJoin(stored.list, self);
       options.check(stored.list);
-      self = await withUnreservedRoutePort(self, stored.list.members);
+      self = await withUnreservedPorts(self, stored.list.members, port);
       const joined = { ...stored.list, members: [...stored.list.members, self] };
       await writeList(admin, token.cluster, { ...stored, list: joined });
       return joined;

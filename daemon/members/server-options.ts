@@ -47,16 +47,28 @@ export async function newMember(name: string, address: string, port?: number): P
   };
 }
 
-/** A standalone member has reserved its route port, but opens it only when the second member joins. */
-export async function withUnreservedRoutePort(
+/**
+ * A port that was free may belong to a member at the same address: one that has joined since, or a standalone one,
+ * which opens its route port only later. Errors: `SETUP` if that is the port that the user has `chosen`.
+ */
+export async function withUnreservedPorts(
   self: ClusterMember,
   members: readonly ClusterMember[],
+  chosen: number | undefined,
 ): Promise<ClusterMember> {
-  const isReserved = members.some(
-    ({ address, routePort }) => address === self.address && routePort === self.routePort,
-  );
-  if (!isReserved) return self;
-  return withUnreservedRoutePort({ ...self, routePort: await freePort(self.address) }, members);
+  for (const field of ['port', 'routePort'] as const) {
+    const owner = members.find(
+      ({ address, port, routePort }) => address === self.address && [port, routePort].includes(self[field]),
+    );
+    if (!owner) continue;
+    if (self[field] === chosen)
+      throw new TroupeError(
+        'SETUP',
+        `cannot listen on ${hostPort(self.address, chosen)}: it is in use by member "${owner.name}"`,
+      );
+    return withUnreservedPorts({ ...self, [field]: await freePort(self.address) }, members, chosen);
+  }
+  return self;
 }
 
 /** With `replace`, servers that have the previous password can no longer open a route. */

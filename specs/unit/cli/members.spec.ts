@@ -26,6 +26,7 @@ import {
 } from '../../../daemon/members/list.ts';
 import { takeRequest } from '../../../daemon/members/requests.ts';
 import { needsTurn } from '../../../daemon/members/restart-turn.ts';
+import { withUnreservedPorts } from '../../../daemon/members/server-options.ts';
 import { changeStore, recoverStoreChange } from '../../../daemon/members/store-change.ts';
 import { readKeyFiles, saveKeyFiles } from '../../../daemon/nats-server/index.ts';
 import { checkMemberPlan } from '../../../daemon/start.ts';
@@ -55,6 +56,14 @@ describe('the list', () => {
     expect(() => checkCanJoin(listOf(2), member(2))).toThrow('member "m2" already exists');
     expect(() => checkCanJoin(listOf(7), member(8))).toThrow('at most 7 members');
     expect(() => checkCanJoin(listOf(1), { name: 'x', address: '127.0.0.2' })).toThrow('loopback');
+  });
+
+  test('gives a joining member other ports than those of a member at its address', async () => {
+    const [first, self] = [1, 2].map((n) => ({ ...member(n), address: '127.0.0.1' }));
+    const { port, routePort } = await withUnreservedPorts(self!, [first!], undefined);
+    expect(new Set([4222, 6222, port, routePort]).size).toBe(4);
+    expect(await withUnreservedPorts(self!, [member(1)], 4222)).toEqual(self);
+    await expect(withUnreservedPorts(self!, [first!], 4222)).rejects.toThrow('in use by member "m1"');
   });
 
   test('keeps clients away from a joining member', () => {
