@@ -239,7 +239,12 @@ async function exec(session: Session, words: string[], flags: LabFlags): Promise
   const enterCommand = enterMachineCommand(labPaths(plan.directory).machine(machine!.name));
   if (!enterCommand) throw new TroupeError('SETUP', `machine ${name} is off`);
   const [program, ...more] = [...enterCommand, ...command];
-  const env = { ...process.env, ...(machine!.isMember && memberEnvironment(plan, name)) };
+  // Machines share the computer's files, so a `troupe down` there would erase the user's own cluster. /run is private.
+  const env = {
+    ...process.env,
+    XDG_STATE_HOME: '/run',
+    ...(machine!.isMember && memberEnvironment(plan, name)),
+  };
   const child = spawn(program!, more, { env, stdio: 'inherit' });
   return new Promise((resolve) => {
     child.once('error', () => resolve(127));

@@ -8,7 +8,7 @@ import { listNetworkNamespaces } from '../../lab/machines/tools.ts';
 import { runProgram } from '../../messaging/system/programs.ts';
 import { kubectl } from '../support/kubectl.ts';
 import { labLeftovers, type SpecLab, startLab } from '../support/lab.ts';
-import { troupe, until } from '../support/real-cluster.ts';
+import { MAIN, troupe, until } from '../support/real-cluster.ts';
 
 // The tests spawn many short processes, which is slow on a busy machine.
 jest.setTimeout(60_000);
@@ -93,6 +93,12 @@ test('a machine has its own hostname, processes, mounts and addresses', async ()
   const exec = ['lab', 'exec', 'n2', '--name', lab.name, '--directory', lab.plan.directory];
   const { code, stdout } = await troupe([...exec, '--', 'sh', '-c', 'hostname; exit 3']);
   expect([code, stdout]).toEqual([3, 'n2\n']);
+});
+
+test("a command on a machine does not take the computer's own cluster for its default", async () => {
+  const exec = ['lab', 'exec', 'n2', '--name', lab.name, '--directory', lab.plan.directory];
+  const list = [process.execPath, MAIN, 'member', 'list', '--cluster', 'absent'];
+  expect((await troupe([...exec, '--', ...list])).stderr).toContain('/run/troupe/absent');
 });
 
 test('the nats-servers form one cluster, and the bucket has three replicas', async () => {
