@@ -83,10 +83,10 @@ export function imagesFor({ images, claims }: Catalog, node: Node): KeptImage[] 
  * import or a removal has one of them.
  */
 export function namesToUnpin(catalog: Catalog, node: Node, count: number): string[] | undefined {
-  const { dropped, claims } = catalog;
+  const { dropped } = catalog;
   const fresh = count < dropped.count ? dropped.releases.slice(count - dropped.count) : [];
   const names = new Set(fresh.filter(({ selector }) => selects(selector, node)).map(({ name }) => name));
-  if (claims.some((claim) => claim.names.some((name) => names.has(name)))) return undefined;
+  if ([...names].some((name) => isClaimed(catalog, name))) return undefined;
   for (const { name } of imagesFor(catalog, node)) names.delete(name);
   return [...names];
 }
@@ -94,6 +94,22 @@ export function namesToUnpin(catalog: Catalog, node: Node, count: number): strin
 /** Whether a command with this selector applies to all nodes of the image. */
 export const reaches = (selector: string | undefined, image: KeptImage): boolean =>
   selector === undefined || selector === image.selector;
+
+/** The images whose nodes and architectures all have a later import of the name. */
+export function replacedImages({ images }: Catalog): KeptImage[] {
+  return images.filter((image) =>
+    images.some(
+      ({ name, order, selector, architectures }) =>
+        name === image.name &&
+        order > image.order &&
+        reaches(selector, image) &&
+        image.architectures.every((one) => architectures.includes(one)),
+    ),
+  );
+}
+
+export const isClaimed = ({ claims }: Catalog, name: string): boolean =>
+  claims.some(({ names }) => names.includes(name));
 
 /** Counts a shared copy once. */
 export function bytesOf(holders: readonly Pick<Claim, 'copies'>[]): number {
@@ -138,6 +154,7 @@ export function releasesToDrop(
   const fits = () => bytesOf([...kept, ...claims]) <= limitBytes && count() <= IMAGE_STORE_LIMITS.images;
   if (fits()) return [];
   const old = all
+    .filter(({ name }) => !isClaimed(catalog, name))
     .map((image) => ({ image, rollbacks: rollbacksTo(image.name) }))
     .filter(({ image: { name }, rollbacks }) => rollbacks > 0 && latest.get(repositoryOf(name)) !== name)
     .sort((a, b) => (a.rollbacks === b.rollbacks ? 0 : b.rollbacks - a.rollbacks));

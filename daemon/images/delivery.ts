@@ -1,5 +1,5 @@
 // Sends the kept images to the nodes that lack them, first those that their pods name. Each host serves the nodes whose
-// actors it runs. A node lacks an image if it has not had this import, or says that it no longer has the name.
+// actors it runs. A node lacks an image if it has no receipt for it, or says that it no longer has the name.
 // Also tells the nodes to unpin the releases that the cluster has dropped.
 import type { Host } from '../../actors/resources/index.ts';
 import {
@@ -8,8 +8,6 @@ import {
   type OpenImport,
   partsOnNode,
   runsOn,
-  sendArchive,
-  sendImages,
   wrongArchitecture,
 } from '../../client/images/nodes.ts';
 import { backgroundOf } from '../../messaging/background-clock.ts';
@@ -24,8 +22,8 @@ import type { Node } from '../../schemas/node.ts';
 import type { ImportRequest } from '../../schemas/protocols/node.ts';
 import { type Catalog, imagesFor, type KeptImage, namesToUnpin } from './catalog.ts';
 import { computerOf, type ImageStore } from './store.ts';
+import { transfer } from './transfer.ts';
 import { awaitedImages, podsNaming } from './usage.ts';
-import { withOnly } from './whole-archives.ts';
 
 /**
  * A round serves the nodes that have not seen the current catalog, or have a retry due. A node is also served when it
@@ -57,8 +55,6 @@ interface NodeState {
   /** Changes when the node may have been erased. */
   readonly life: string;
   deliveries: Map<string, Delivery>;
-  /** The names that a delivery may have taken from a later import. */
-  readonly overwritten: Set<string>;
   /** Nothing is to be done while the catalog has this version, until this monotonic time. */
   settled?: { readonly version: string; readonly until: number };
 }
@@ -207,7 +203,7 @@ export class ImageDelivery {
     const deliveries = new Map(
       images.map(keyOf).map((key) => [key, known(key) ?? { attempts: 0, retryAt: 0 }]),
     );
-    const state = { life, deliveries, overwritten: before?.overwritten ?? new Set<string>() };
+    const state = { life, deliveries };
     this.#states.set(node.metadata.name, state);
     return state;
   }
@@ -232,6 +228,7 @@ export class ImageDelivery {
   ): Promise<KeptImage | undefined> {
     const { view, world } = this.#host;
     const present = found && new Set(found.names);
+    const receipts = images.length > 0 ? await this.#store.idsWithReceipt(node) : new Set();
     const ranked = images.map((image) => {
       const pods = podsNaming(view, image.name, node.metadata.name);
       return {
@@ -244,9 +241,11 @@ export class ImageDelivery {
     for (const { image, isNeeded, isAwaited } of ranked) {
       const delivery = state.deliveries.get(keyOf(image))!;
       delivery.dueAt = undefined;
-      delivery.hasReceipt ||= await this.#store.hasReceipt('node', image, node);
+      delivery.hasReceipt =
+        receipts.has(image.id) &&
+        (delivery.hasReceipt || (await this.#store.hasReceipt('node', image, node)));
       const isAbsent = present ? !present.has(image.name) : isAwaited;
-      if (delivery.hasReceipt && !isAbsent && !state.overwritten.has(image.name)) {
+      if (delivery.hasReceipt && !isAbsent) {
         if (present) Object.assign(delivery, { attempts: 0, retryAt: 0 });
       } else if (world.clock.monotonic() >= delivery.retryAt) {
         if (isNeeded || !(await this.#store.hasReceipt('removed', image, node))) return image;
@@ -256,50 +255,31 @@ export class ImageDelivery {
   }
 
   /** The images have the same ID. */
-  async #deliver(
-    node: Node,
-    images: readonly KeptImage[],
-    { deliveries, overwritten }: NodeState,
-  ): Promise<void> {
+  async #deliver(node: Node, images: readonly KeptImage[], { deliveries }: NodeState): Promise<void> {
     const { world, stopped } = this.#host;
     const names = images.map(({ name }) => name);
-    const failure = await this.#send(node, images).catch((error: Error) => error);
+    const sent = await this.#send(node, images).catch((error: Error) => error);
     if (stopped.aborted) return;
     for (const delivery of images.map((image) => deliveries.get(keyOf(image))!)) {
       delivery.retryAt = world.clock.monotonic() + backOff(delivery.attempts, FIRST_RETRY_MS, MAX_RETRY_MS);
       delivery.attempts += 1;
     }
-    // Also a transfer that fails may have moved the names.
-    const catalog = await this.#store.catalog().catch((error: unknown) => this.#report(error));
-    const current = new Set(catalog && imagesFor(catalog, node).map(keyOf));
-    for (const image of images)
-      if (!current.has(keyOf(image))) overwritten.add(image.name);
-      else if (!failure) overwritten.delete(image.name);
-    if (failure) {
-      const advice = hasCode(failure, 'GONE') ? '. Run "troupe image import" again' : '';
-      const message = `Failed to import ${names.join(', ')}: ${failure.message}${advice}`;
+    if (sent instanceof Error) {
+      const advice = hasCode(sent, 'GONE') ? '. Run "troupe image import" again' : '';
+      const message = `Failed to import ${names.join(', ')}: ${sent.message}${advice}`;
       return this.#record(node, 'Warning', 'ImageImportFailed', message);
     }
-    this.#record(node, 'Normal', 'ImageImported', `Imported ${names.join(', ')}`);
-    if (catalog?.images.some(({ id }) => id === images[0]!.id))
-      await this.#store.addReceipt('node', images[0]!, node);
+    if (sent.length === 0) return;
+    this.#record(node, 'Normal', 'ImageImported', `Imported ${sent.map(({ name }) => name).join(', ')}`);
+    await this.#store.addReceipt('node', sent[0]!, node);
   }
 
-  async #send(node: Node, images: readonly KeptImage[]): Promise<undefined> {
+  async #send(node: Node, images: readonly KeptImage[]): Promise<readonly KeptImage[]> {
     for (const { name, architectures, problem } of images) {
       if (!architectures.some((one) => runsOn(one, node))) throw wrongArchitecture(name, architectures, node);
       if (problem) throw new TroupeError('GONE', problem);
     }
-    const { name, platforms, copies } = images[0]!;
-    const names = images.map((image) => image.name);
-    if (platforms) await sendImages(this.#open, node, [{ name, platforms }], this.#store.blobs(copies));
-    else
-      await sendArchive(
-        this.#open,
-        node,
-        { images: names },
-        withOnly(names, this.#store.read(copies.archive!)),
-      );
+    return transfer(this.#store, this.#open, node, images);
   }
 
   #record(

@@ -3,7 +3,7 @@
 import { waitForCurrentView } from '../../actors/access/authorizer.ts';
 import { checkImageNames, hasImageRule, imageNamesOf } from '../../actors/access/image-names.ts';
 import type { Host } from '../../actors/resources/index.ts';
-import { checkRemoval, onEachNode, removeFromNode, sendImages } from '../../client/images/nodes.ts';
+import { checkRemoval, onEachNode, partsOnNode, removeFromNode } from '../../client/images/nodes.ts';
 import { noNodes } from '../../client/images/requests.ts';
 import { entriesOf } from '../../client/images/tar.ts';
 import { asTroupeError, statusOf } from '../../messaging/envelope.ts';
@@ -23,14 +23,17 @@ import {
   type Catalog,
   type Claim,
   type Copy,
+  isClaimed,
   type KeptImage,
   reaches,
   releasesToDrop,
+  replacedImages,
   selects,
   storedParts,
 } from './catalog.ts';
 import { nodeOpener } from './delivery.ts';
 import { IMAGE_STORE_TIMES, type ImageStore } from './store.ts';
+import { transfer } from './transfer.ts';
 import { namespacesNaming, rollbacksTo, workloadsNaming } from './usage.ts';
 import { type DescribedBlob, describedBlobs, verified } from './verify.ts';
 
@@ -57,7 +60,10 @@ export async function authorizeNames(
 const openerFor = ({ host, user, stream }: ImageRequest) =>
   nodeOpener(host, stream.signal, isAdministrator(user) ? {} : { sparesPauseImage: true });
 
-/** Stores the missing blobs, and sends the images to the nodes. They are kept if at least one node has them. */
+/**
+ * Stores the missing blobs, keeps the images, and then sends them to the nodes. After an interruption, the delivery
+ * does the rest. If every node fails, the cluster goes back to the earlier images of the names.
+ */
 export async function importImages(request: ImageRequest, { images, selector }: ImagesImport): Promise<void> {
   const { host, store, user } = request;
   const nodes = chosenNodes(host, { selector });
@@ -70,14 +76,25 @@ export async function importImages(request: ImageRequest, { images, selector }: 
     const gone = dropped.map(({ name }) => name).filter((name) => isOwn(name) && !names.includes(name));
     if (gone.length > 0) await report(request, { dropped: gone });
     await receiveBlobs(request, blobs, claim, before);
-    await checkWhole(store, claim);
     // The client decides how long that takes.
     await authorizeNames(request, names);
     const open = openerFor(request);
-    const read = store.blobs(claim.copies);
-    const { done, failures } = await onNodes(request, nodes, (node) => sendImages(open, node, images, read));
-    if (done.length === 0 || failures.some((error) => hasCode(error, 'FORBIDDEN'))) return;
-    await store.exclusively(() => keep(store, { images, selector }, claim, before, done));
+    // A node of 0.11 does not say what it has, and runs transfers in any order. It gets a receipt only from a delivery.
+    const ordered = new Set<Node>();
+    const asked = await onNodes(request, nodes, async (node) => {
+      if ((await partsOnNode(open, node, { names, layers: [] })).found) ordered.add(node);
+      return [];
+    });
+    if (asked.done.length === 0 || asked.failures.some((error) => hasCode(error, 'FORBIDDEN'))) return;
+    const kept = await store.exclusively(() => keep(store, { images, selector }, claim));
+    const { done } = await onNodes(request, asked.done, async (node) => {
+      const sent = await transfer(store, open, node, kept);
+      // A transfer that is cancelled ends without an error.
+      request.stream.signal.throwIfAborted();
+      for (const image of ordered.has(node) ? sent : []) await store.addReceipt('node', image, node);
+      return names;
+    });
+    if (done.length === 0) await store.exclusively(() => store.drop(kept));
   });
 }
 
@@ -97,8 +114,9 @@ async function makeRoom(
   const claim = { id: host.world.random.token(12), names, copies };
   const dropped = releasesToDrop(before, claim, limitBytes, (name) => rollbacksTo(host.view, name));
   await store.claim(claim);
-  if (dropped.length > 0) await store.addDropped(dropped);
   await store.drop(dropped);
+  // A node that is told of a release while it is still kept leaves it pinned.
+  if (dropped.length > 0) await store.addDropped(dropped);
   return { claim, before, dropped };
 }
 
@@ -134,36 +152,25 @@ async function receiveBlobs(
     throw new TroupeError('BAD_REQUEST', 'the client did not send all parts of the image');
 }
 
-async function checkWhole(store: ImageStore, { copies }: Claim): Promise<Catalog> {
-  const catalog = await store.catalog();
-  if (Object.values(copies).every(catalog.isWhole)) return catalog;
-  throw new TroupeError('TOO_LARGE', 'no room for the image: the disk of a NATS server is almost full');
-}
-
 async function keep(
   store: ImageStore,
   { images, selector }: ImagesImport,
   claim: Claim,
-  before: Catalog,
-  nodes: readonly Node[],
-): Promise<void> {
-  const now = await checkWhole(store, claim);
+): Promise<KeptImage[]> {
+  const catalog = await store.catalog();
+  if (!Object.values(claim.copies).every(catalog.isWhole))
+    throw new TroupeError('TOO_LARGE', 'no room for the image: the disk of a NATS server is almost full');
   // Another import may have stored the same blob meanwhile.
-  const stored = storedCopies(now);
-  const replaced: KeptImage[] = [];
+  const stored = storedCopies(catalog);
+  const kept: KeptImage[] = [];
   for (const { name, platforms } of images) {
     const architectures = platforms.map(({ architecture }) => architecture);
     const copies = Object.fromEntries(
       platforms.flatMap(blobsOf).map(({ digest }) => [digest, stored.get(digest) ?? claim.copies[digest]!]),
     );
-    const earlier = now.images.filter((one) => one.name === name);
-    // After two imports of one name at once, a node can have either. Without a receipt, it gets the last one.
-    const hasRaced = earlier.some(({ id }) => !before.images.some((one) => one.id === id));
-    await store.add({ name, selector, architectures, platforms, copies }, hasRaced ? [] : nodes);
-    const isCovered = (one: KeptImage) => one.architectures.every((each) => architectures.includes(each));
-    replaced.push(...earlier.filter((one) => reaches(selector, one) && isCovered(one)));
+    kept.push(await store.add({ name, selector, architectures, platforms, copies }));
   }
-  await store.drop(replaced);
+  return kept;
 }
 
 /** If a container uses one of the images, nothing changes. */
@@ -197,7 +204,8 @@ export async function listImages(request: ImageRequest): Promise<void> {
   const { host, store, user } = request;
   const catalog = await store.catalog();
   const isOwn = imageNamesOf(host.view, user);
-  for (const image of catalog.images.filter(({ name }) => isOwn(name))) {
+  const replaced = new Set(replacedImages(catalog));
+  for (const image of catalog.images.filter((one) => isOwn(one.name) && !replaced.has(one))) {
     const { name, architectures, selector, at, problem } = image;
     const usedBy = workloadsNaming(host.view, name).map(
       ({ kind = '', metadata: { namespace = '', name: own } }) =>
@@ -251,7 +259,7 @@ async function onNodes(
   return { done, failures };
 }
 
-/** Afterwards deletes what only the claim has needed. */
+/** Afterwards deletes what only the claim has needed, including the images to which a failed import would go back. */
 async function whileClaimed(
   { host, store }: ImageRequest,
   claim: Claim,
@@ -271,6 +279,11 @@ async function whileClaimed(
     ended.abort();
     await renewing;
     // After a failure, the claim expires, and the next import or removal deletes its blobs.
-    await store.exclusively(() => store.release(claim).then(() => store.drop([]))).catch(() => {});
+    const release = async () => {
+      await store.release(claim);
+      const catalog = await store.catalog();
+      await store.drop(replacedImages(catalog).filter(({ name }) => !isClaimed(catalog, name)));
+    };
+    await store.exclusively(release).catch(() => {});
   }
 }

@@ -4,7 +4,7 @@
 //   chunk          the bytes of a blob, or of a whole archive
 //   image          an image, with the IDs of its blobs. Only this says that a blob has been verified.
 //   archive        the description of a whole archive, of which the last one counts
-//   node.<uid>     the node has had the image
+//   node.<uid>     the last transfer of the name to the node brought this image
 //   removed.<uid>  a user has removed the image from the node
 //   claim          an import or a removal in progress
 //
@@ -207,11 +207,9 @@ export class ImageStore {
     };
   }
 
-  /** The nodes have had the image. */
-  async add(image: Omit<KeptImage, 'id' | 'order' | 'at'>, nodes: readonly Node[]): Promise<void> {
+  async add(image: Omit<KeptImage, 'id' | 'order' | 'at'>): Promise<KeptImage> {
     const kept = { ...image, id: this.#random.token(12), at: this.#clock.now() };
-    await this.#publish(this.#subjects.image(kept.id, 'image'), encode(kept));
-    for (const node of nodes) await this.addReceipt('node', kept, node);
+    return { ...kept, order: await this.#publish(this.#subjects.image(kept.id, 'image'), encode(kept)) };
   }
 
   /** Deletes the images with their receipts, and then all that neither an image nor a claim needs. */
@@ -264,6 +262,16 @@ export class ImageStore {
     if (!(await has('image')) && !(await has('archive'))) await this.#purge(subject);
   }
 
+  deleteReceipt({ id }: KeptImage, node: Node): Promise<void> {
+    return this.#purge(this.#receiptSubject('node', id, node));
+  }
+
+  /** Includes the receipts of an earlier computer with the node's name. */
+  async idsWithReceipt(node: Node): Promise<Set<string>> {
+    const info = await this.#infoWith(this.#receiptSubject('node', '*', node));
+    return new Set(Object.keys(info?.state.subjects ?? {}).map((subject) => subject.split('.').at(-3)!));
+  }
+
   async hasReceipt(receipt: Receipt, { id }: KeptImage, node: Node): Promise<boolean> {
     const found = await this.#get({ last_by_subj: this.#receiptSubject(receipt, id, node) });
     return found !== undefined && decode(found.data) === computerOf(node);
@@ -275,9 +283,7 @@ export class ImageStore {
       String([info?.created, info?.state.last_seq, info?.state.messages]);
     const last = this.#last;
     if (last && last.version === versionOf(await this.info())) return last;
-    type Reply = StreamInfo & { state: { subjects?: Record<string, number> } };
-    const query = encode({ subjects_filter: this.#subjects.image('*', '*') });
-    const info = await this.#request<Reply>(`$JS.API.STREAM.INFO.${this.name}`, query);
+    const info = await this.#infoWith(this.#subjects.image('*', '*'));
     const known = new Map(last?.images.map((image) => [image.id, image]));
     const chunks = new Map<string, number>();
     const found: Record<string, object[]> = { image: [], archive: [], claim: [], dropped: [] };
@@ -299,6 +305,11 @@ export class ImageStore {
       claims: found.claim,
     } as Contents;
     return this.#last;
+  }
+
+  #infoWith(filter: string) {
+    type Reply = StreamInfo & { state: { subjects?: Record<string, number> } };
+    return this.#request<Reply>(`$JS.API.STREAM.INFO.${this.name}`, encode({ subjects_filter: filter }));
   }
 
   #isLive({ at }: { readonly at: number }): boolean {

@@ -37,7 +37,7 @@ export function imagesInArchive(archive: WholeArchive, chunkBytes: number): Kept
   }));
 }
 
-/** The archive with only these names, because a runtime imports all that it finds. */
+/** The archive with only these names, because a runtime imports all that it finds. The names come last. */
 export function withOnly(
   names: readonly string[],
   archive: AsyncIterable<Uint8Array>,
@@ -46,20 +46,18 @@ export function withOnly(
   async function* files(): AsyncGenerator<TarFile> {
     const links = new Map<string, string>();
     let items: DockerItem[] | undefined;
+    let index: Index | undefined;
     for await (const entry of entriesOf(archive)) {
       const { type, size = 0, linkname } = entry.header;
       const name = posix.normalize(entry.header.name);
       if (linkname) links.set(name, posix.join(type === 'symlink' ? posix.dirname(name) : '', linkname));
       if (type !== 'file') entry.resume();
       else if (name === 'manifest.json') items = (await json(entry)) as DockerItem[];
-      else if (name === 'index.json') {
-        const index = (await json(entry)) as Index;
-        const manifests = index.manifests?.filter(({ annotations }) =>
-          isWanted(annotations?.[CONTAINERD_NAME]),
-        );
-        yield jsonFile(name, { ...index, manifests });
-      } else yield { name, size, content: entry };
+      else if (name === 'index.json') index = (await json(entry)) as Index;
+      else yield { name, size, content: entry };
     }
+    const manifests = index?.manifests?.filter(({ annotations }) => isWanted(annotations?.[CONTAINERD_NAME]));
+    if (index) yield jsonFile('index.json', { ...index, manifests });
     const own = items?.flatMap(({ RepoTags, Layers, ...rest }) => {
       const tags = RepoTags?.filter(isWanted) ?? [];
       return tags.length > 0

@@ -157,6 +157,7 @@ export type ImageParts = t.TypeOf<typeof ImageParts>;
  * `import`: a stream that carries an uncompressed OCI or Docker archive, whose images have these full names. With
  * `remove` it carries nothing, and ends with `removed`: those of the names that were imported on the node.
  * With `checkRemoval` it fails as the removal of those names would, and changes nothing.
+ * A node imports the archives that have a name in common in the order in which it accepts their streams.
  * A node that has the images with these `digests` can end the stream before it has read the archive.
  * With `find` it ends with `found`: those of the parts that the node has, and `pauseImage` if it knows that name.
  * An OCI archive may omit such layers. Before it looks, it leaves the images in `unpin` to garbage collection.

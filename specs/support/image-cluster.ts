@@ -35,11 +35,15 @@ export function archiveOf(names: string[], layers: (Buffer | number)[] = [1_000]
   return layeredArchive(Object.fromEntries(names.map((name) => [name, tars])), options);
 }
 
-export async function imageCluster(environment = process.env, configuration = JETSTREAM) {
+export async function imageCluster(
+  environment = process.env,
+  configuration = JETSTREAM,
+  serve = serveImages,
+) {
   const nats = await userNats(configuration, {}, environment);
   const start = () => startCluster({ nats: { servers: nats.url }, nodes: 0, hosts: 2 });
   const cluster = await retryUntilClustered(start, ports.clock.monotonic() + 60_000);
-  for (const { kernel } of cluster.hosts) serveImages(kernel);
+  for (const { kernel } of cluster.hosts) serve(kernel);
   const connection = await connectNats({ ...ports, servers: nats.url, name: 'nodes' });
   const stops: (() => Promise<unknown>)[] = [];
   /** `troupe image`, as an administrator or as a user. */

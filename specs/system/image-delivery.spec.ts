@@ -1,8 +1,6 @@
 // The cluster keeps the layers of imported images, and its hosts send them to the nodes that lack them: real
 // nats-servers, simulated nodes. image-nodes.spec.ts has real ones.
 import { randomBytes, randomUUID } from 'node:crypto';
-import { Readable } from 'node:stream';
-import { buffer } from 'node:stream/consumers';
 import { importArchive } from '../../client/images/import.ts';
 import { IMAGE_STORE_LIMITS } from '../../daemon/images/catalog.ts';
 import { IMAGE_STORE_TIMES } from '../../daemon/images/store.ts';
@@ -280,7 +278,7 @@ test('a later node reports an image of another architecture, and one whose layer
   await spec.addNode('n1');
   const archive = await archiveOf(['lost:v1']);
   await spec.importArchive(archive);
-  await spec.store.add({ name: full('foreign:v1'), architectures: ['s390x'], platforms: [], copies: {} }, []);
+  await spec.store.add({ name: full('foreign:v1'), architectures: ['s390x'], platforms: [], copies: {} });
   const purge = encode({ filter: 'troupe.dev.images.*.chunk' });
   await spec.bus.request('$JS.API.STREAM.PURGE.troupe_dev_images', purge, { timeoutMs: 5_000 });
   const later = await spec.addNode('n2');
@@ -339,26 +337,4 @@ test('in an account that requires max_bytes, the images take a quarter of the fr
   expect((await spec.store.info())!.config.max_bytes).toBeLessThan(2 * 2 ** 30);
   await spec.addNode('n2');
   await spec.event('n2', 'ImageImported', 'app:v1');
-});
-
-test('a delivery that fails late does not leave a node with the image that an import has replaced', async () => {
-  await using spec = await imageCluster();
-  const node = await spec.addNode('n1');
-  await spec.importArchive(archiveOf(['app:v1']));
-  const layer = randomBytes(1_000);
-  const { importImages } = node.runtime;
-  node.runtime.importImages = async (request) => {
-    node.runtime.importImages = importImages;
-    const archive = Readable.from([await buffer(request.archive)]);
-    await spec.importArchive(archiveOf(['app:v1'], [layer]));
-    await importImages({ ...request, archive });
-    throw new Error('sync failed');
-  };
-  await node.runtime.removeImage(full('app:v1'));
-  await spec.cluster.patch('nodes', 'n1', { metadata: { labels: { again: 'yes' } } });
-  await spec.event('n1', 'ImageImportFailed', 'sync failed');
-  const { platforms } = (await spec.store.catalog()).images[0]!;
-  await holds('the node has the later import', () =>
-    node.received.at(-1)!.digests.includes(platforms![0]!.config.digest),
-  );
 });

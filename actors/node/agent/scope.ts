@@ -37,6 +37,8 @@ export interface ImageManager {
   pull(request: ImagePullRequest): Promise<ImagePullResult>;
   /** Protects an image from garbage collection, because a container is about to be created from it. */
   markRequested(imageRef: string): void;
+  /** Runs an import after the earlier ones that have one of its names. */
+  inTurn(names: readonly string[], work: () => Promise<void>): Promise<void>;
   /** Pins and reports an image that was imported under this name. */
   markImported(name: string, imageId: string): Promise<void>;
   /** Resolves after the next import or listing of the images, or when `signal` is aborted. */

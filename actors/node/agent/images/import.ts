@@ -16,6 +16,7 @@ export async function importImages(
   { images, digests, remove, checkRemoval, find, unpin = [], sparesPauseImage }: ImportRequest,
   stream: ByteStream,
 ): Promise<object> {
+  if (sparesPauseImage) await refusePauseImage(node, find?.names ?? checkRemoval ?? remove ?? images);
   if (find) {
     stream.accept();
     const pauseImage = await pauseImageOf(node);
@@ -30,7 +31,6 @@ export async function importImages(
       pauseImage,
     };
   }
-  if (sparesPauseImage) await refusePauseImage(node, checkRemoval ?? remove ?? images);
   if (checkRemoval) {
     stream.accept();
     await node.images.checkRemoval(checkRemoval);
@@ -48,20 +48,24 @@ export async function importImages(
   const runtime = await node.runtime.call(async (one) => one);
   if (!runtime.importImages)
     throw new TroupeError('UNSUPPORTED', `the runtime of node "${node.node}" cannot import images`);
+  const load = runtime.importImages.bind(runtime);
   stream.accept();
-  await runtime.importImages({ archive: stream.read('archive'), images, digests, signal });
-  for (const name of images) {
-    const isListed = await poll(
-      { clock: node.clock, delayMs: POLL_MS, withinMs: LISTED_WITHIN_MS },
-      signal,
-      async () => {
-        const image = await runtime.imageStatus(name);
-        if (image) await node.images.markImported(name, image.id);
-        return image !== undefined;
-      },
-    );
-    if (!isListed) throw new TroupeError('NOT_FOUND', `the archive has no image "${name}" for this node`);
-  }
+  await node.images.inTurn(images, async () => {
+    signal.throwIfAborted();
+    await load({ archive: stream.read('archive'), images, digests, signal });
+    for (const name of images) {
+      const isListed = await poll(
+        { clock: node.clock, delayMs: POLL_MS, withinMs: LISTED_WITHIN_MS },
+        signal,
+        async () => {
+          const image = await runtime.imageStatus(name);
+          if (image) await node.images.markImported(name, image.id);
+          return image !== undefined;
+        },
+      );
+      if (!isListed) throw new TroupeError('NOT_FOUND', `the archive has no image "${name}" for this node`);
+    }
+  });
   node.trace.log('info', 'images imported', { images });
   return {};
 }

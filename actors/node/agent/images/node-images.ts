@@ -19,6 +19,8 @@ export class NodeImages implements ImageManager {
   private readonly collector: ImageCollector | undefined;
   private readonly reporter: ImageReporter;
   private readonly waiting = new Set<() => void>();
+  /** The imports that run or wait, with their names. */
+  private readonly imports = new Map<Promise<void>, readonly string[]>();
 
   /** Without `disk`, images are never removed. `onChange` is called with the node's images whenever they change. */
   constructor(
@@ -64,6 +66,13 @@ export class NodeImages implements ImageManager {
     const pulled = await this.puller.pull(request);
     this.reporter.scheduleRefresh();
     return pulled;
+  }
+
+  inTurn(names: readonly string[], work: () => Promise<void>): Promise<void> {
+    const earlier = [...this.imports].filter(([, others]) => others.some((name) => names.includes(name)));
+    const done = Promise.allSettled(earlier.map(([one]) => one)).then(work);
+    this.imports.set(done, names);
+    return done.finally(() => this.imports.delete(done));
   }
 
   async markImported(name: string, imageId: string): Promise<void> {
