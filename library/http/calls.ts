@@ -36,18 +36,21 @@ export interface Call {
   readonly isAsync: boolean;
 }
 
-/** It never rejects. `isAwaited` returns false once the request has got another response. */
+/**
+ * It never rejects. `hold` is called before an error is confirmed. It returns false if the request has got another
+ * response, and otherwise keeps the request for this one.
+ */
 export async function outcomeOf(
   services: Services,
   target: Target,
   call: Call,
   signal: AbortSignal,
-  isAwaited = () => true,
+  hold = () => true,
 ): Promise<JsonResponse> {
   try {
     const named = { ...call, options: { ...call.options, ...call.flags, caller: call.caller } };
     return await services.counted(() =>
-      (call.verb === 'ask' ? ask : send)(services, target, named, signal, isAwaited),
+      (call.verb === 'ask' ? ask : send)(services, target, named, signal, hold),
     );
   } catch (error) {
     services.logFailure(error, summaryOf(target.definition.kind.kind, target.id, call.event.type));
@@ -93,18 +96,24 @@ export async function answerPage(...args: Parameters<typeof outcomeOf>): Promise
   return new JsonResponse({ ...(outcome?.body ?? { pending: true }), queries }, outcome?.status ?? 202);
 }
 
+/** Undefined after `ms`, unless an error is being confirmed. That withdraws its dead letter, so it must be sent. */
 function outcomeWithin(
   ms: number,
   ...[services, target, call, signal]: Parameters<typeof outcomeOf>
 ): Promise<JsonResponse | undefined> {
-  let isAwaited = true;
-  const work = outcomeOf(services, target, call, signal, () => isAwaited);
   return new Promise((resolve, reject) => {
+    let isAnswered = false;
     const timer = services.clock.after(ms, () => {
-      isAwaited = false;
+      isAnswered = true;
       resolve(undefined);
     });
-    void work.then(resolve, reject).then(() => timer.cancel());
+    const hold = () => {
+      timer.cancel();
+      return !isAnswered;
+    };
+    void outcomeOf(services, target, call, signal, hold)
+      .then(resolve, reject)
+      .then(() => timer.cancel());
   });
 }
 
@@ -118,7 +127,7 @@ async function ask(
   target: Target,
   { event, options, isAsync }: Call,
   signal: AbortSignal,
-  isAwaited: () => boolean,
+  hold: () => boolean,
 ): Promise<JsonResponse> {
   const wait = { ...options, ...(isAsync && { withinMs: 1 }), signal };
   const { functions } = target.definition.kind;
@@ -131,15 +140,10 @@ async function ask(
   let answer: Awaited<ReturnType<typeof askUntil>>;
   try {
     answer = options.until
-      ? await askUntil(client.raw.requester, target.id, body, wait, isCall, isAwaited)
+      ? await askUntil(client.raw.requester, target.id, body, wait, isCall, hold)
       : await client.raw.ask('ask', target.id, { body, options, isQuery, isCall });
   } catch (thrown) {
-    const error = await confirmedError(
-      client.raw.requester,
-      target.id,
-      thrown,
-      isAwaited() && !signal.aborted,
-    );
+    const error = await confirmedError(client.raw.requester, target.id, thrown, hold() && !signal.aborted);
     const exception = repliesWithException && publicException(error, settings);
     if (exception) return new JsonResponse({ reply: { call: event.call, error: exception } });
     // The caller can continue the wait at another replica, as it can after a 503.
