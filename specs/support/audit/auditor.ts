@@ -135,6 +135,16 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     return ['from a replica', 'NATS', "app's handle"].includes(work.via) && isDisturbed(ranUntil);
   }
 
+  /** A machine that is deleted just after it has confirmed an error cannot pass it on. */
+  function wasCallerDeleted({ work, parent, runs }: Piece): boolean {
+    const { failedAt } = runs.at(-1) ?? {};
+    if (failedAt === undefined || !['askActor', 'effect asks'].includes(work.via)) return false;
+    const life = livesOf(parent!.to).find((one) => hasEndedWith(one, work));
+    const at = life?.versions.find(({ isDeleting }) => isDeleting)?.at ?? life?.endedAt;
+    if (at === undefined || at < failedAt) return false;
+    return at <= failedAt + COMMIT_MS || (isDisturbed(failedAt) && isDisturbed(at));
+  }
+
   /**
    * A failed call ends with its run if the handler has thrown to a waiting caller, or has ended in a run without that
    * call. Applied calls must still be listed, and so must a call that throws after that end.
@@ -259,6 +269,8 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       const hasEnd =
         isListed(piece) || piece.wasDiscarded || isGivenUp || wasDropped(piece) || isNamed(piece, 'failed');
       if (!hasEnd && hasFailedWithCaller(piece)) piece.excuse = 'failed with its caller';
+      else if (!hasEnd && hasBegun && wasCallerDeleted(piece))
+        piece.excuse = 'caller deleted while confirming';
       else must('accepted work has an end that somebody can see', hasEnd, name);
     }
     if (commit && work.via.startsWith('call')) {

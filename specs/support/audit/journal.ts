@@ -36,7 +36,7 @@ export interface Piece {
   /** When an operator first redelivered its dead letter by name. */
   redeliveredAt?: number;
   /** Why the auditor demands less of it. A range of seeds counts these. */
-  excuse?: 'overlapping repeats' | 'failed with its caller';
+  excuse?: 'overlapping repeats' | 'failed with its caller' | 'caller deleted while confirming';
   /** The idempotency keys of its runs. Work that has one has begun. */
   readonly keys: Set<string>;
   readonly runs: Run[];

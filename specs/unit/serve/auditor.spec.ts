@@ -1,4 +1,5 @@
 // The auditor accepts each documented exception to its rules, and finds a bug that is planted beside it.
+import { Confirmations } from '../../../actors/machines/handlers/confirmations.ts';
 import { App } from '../../../library/actors/app.ts';
 import { audit } from '../../support/audit/auditor.ts';
 import type { Journal } from '../../support/audit/journal.ts';
@@ -219,5 +220,47 @@ describe('the command that `failures` advises [long]', () => {
       rule: 'an advised command does what it says',
       detail: expect.stringContaining(problem),
     });
+  });
+});
+
+describe('the failed call of an actor that is deleted while it confirms the error', () => {
+  const ask = work('t3', 'askActor', { to: 'w2', conduct: 'throw', ms: 1_000 });
+  const body = [{ token: 's2', form: 'await', calls: [ask] }];
+
+  async function runWithDeletion(): Promise<Journal> {
+    const { confirm } = Confirmations.prototype;
+    const spy = jest.spyOn(Confirmations.prototype, 'confirm').mockImplementation(async function (
+      this: any,
+      ...args
+    ) {
+      const reply = await confirm.apply(this, args);
+      await this.owner.host.world.clock.sleep(800);
+      return reply;
+    });
+    return cleanRun([], {
+      0: work('t1', 'send', { to: 'j1', place: 'asking', body }),
+      1.5: work('t4', 'delete', { to: 'j1' }),
+    }).finally(() => spy.mockRestore());
+  }
+
+  test('needs no entry', async () => {
+    const journal = await runWithDeletion();
+    expect(journal.find('t3', 'w2')).toMatchObject({
+      commits: [],
+      excuse: 'caller deleted while confirming',
+    });
+  });
+
+  const runOfCall = (journal: Journal) => journal.find('t3', 'w2').runs[0]!;
+
+  test.each<[string, (journal: Journal) => unknown]>([
+    ['it has not failed', (journal) => delete runOfCall(journal).failedAt],
+    ['it has failed after the deletion', (journal) => (runOfCall(journal).failedAt! += 1_000)],
+    ['it has failed long before the deletion', (journal) => (runOfCall(journal).failedAt! -= 2_000)],
+    ['its caller still exists', ({ lives }) => delete lives.find(({ id }) => id === 'j1')!.endedAt],
+  ])('must not be lost if %s', async (_, plant) => {
+    const journal = await runWithDeletion();
+    plant(journal);
+    expect(audit(journal)).toContainEqual({ rule: NO_END, detail: expect.stringMatching(/^t3 /) });
   });
 });
