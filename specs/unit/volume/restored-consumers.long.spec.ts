@@ -138,7 +138,7 @@ test("--yes restores nothing while a program's own consumer would skip messages"
   const own = { stream: 'ORDERS', consumer: 'own' };
   const body = { stream_name: 'ORDERS', config: { durable_name: 'own' } };
   await shop.clock.until(
-    jetStreamOf(shop.of('worker').store).manage({ ...own, verb: 'DURABLE.CREATE', body }),
+    jetStreamOf(shop.of('worker').store).manage({ ...own, account: 'Cluster', verb: 'DURABLE.CREATE', body }),
   );
   await shop.work(16, own);
   const volume = async () => (await shop.get('pvc', CLAIM)).spec.volumeName;
