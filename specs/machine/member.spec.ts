@@ -17,11 +17,30 @@ const UNIT_STATE = 'systemctl is-enabled troupe; systemctl is-active troupe';
 let machine: EmulatedMachine;
 let join: string;
 
-beforeAll(async () => {
-  machine = await startEmulatedMachine();
+async function startFirst() {
   await machine.run(`troupe up --detach --node first --listen ${GUEST_ADDRESS} ${FIRST} ${FLAGS}`);
   const printed = await machine.run(`troupe member invite --uses 1 ${FIRST} 2> /dev/null`);
   join = `${printed} --node second ${FLAGS}`;
+}
+
+async function expectHealthyMembers() {
+  const table = await machine.run(`until troupe member list -o json ${FIRST} > /run/members 2> /dev/null
+    do sleep 5; done; cat /run/members`);
+  expect(JSON.parse(table).members).toMatchObject([
+    { name: 'first', status: 'Healthy' },
+    { name: 'second', status: 'Healthy' },
+  ]);
+}
+
+async function programsOfUnit() {
+  const programs = await machine.run(`cd /sys/fs/cgroup/system.slice/troupe.service
+    for pid in $(cat cgroup.procs); do cat /proc/$pid/comm; done | sort`);
+  return programs.split('\n');
+}
+
+beforeAll(async () => {
+  machine = await startEmulatedMachine();
+  await startFirst();
 });
 
 afterAll(() => machine?.remove());
@@ -37,9 +56,7 @@ test('a unit that Troupe did not install is kept, and the token is not used', as
 test('the printed command starts a member whose processes all belong to one unit', async () => {
   expect(await machine.run(join)).toContain('cluster "dev" is up');
   expect(await machine.run(UNIT_STATE)).toBe('enabled\nactive');
-  const programs = await machine.run(`cd /sys/fs/cgroup/system.slice/troupe.service
-    for pid in $(cat cgroup.procs); do cat /proc/$pid/comm; done | sort`);
-  expect(programs.split('\n')).toEqual(['nats-server', 'node', 'node', 'node']);
+  expect(await programsOfUnit()).toEqual(['nats-server', 'node', 'node', 'node']);
 });
 
 test('after a power cut, the member starts by itself', async () => {
@@ -47,12 +64,7 @@ test('after a power cut, the member starts by itself', async () => {
   await machine.boot();
   // Two members need each other for a quorum.
   await machine.run(`troupe up --detach ${FIRST} ${FLAGS}`);
-  const table = await machine.run(`until troupe member list -o json ${FIRST} > /run/members 2> /dev/null
-    do sleep 5; done; cat /run/members`);
-  expect(JSON.parse(table).members).toMatchObject([
-    { name: 'first', status: 'Healthy' },
-    { name: 'second', status: 'Healthy' },
-  ]);
+  await expectHealthyMembers();
 });
 
 test('stop and up go through the unit, and down removes it', async () => {
@@ -61,4 +73,20 @@ test('stop and up go through the unit, and down removes it', async () => {
   expect(await machine.run(UNIT_STATE)).toBe('enabled\nactive');
   await machine.run(`troupe down --yes ${FIRST}; test -e ${UNIT}; troupe down --yes`);
   expect(await machine.run("find /etc/systemd/system /var/lib/troupe -path '*troupe?*'")).toBe('');
+});
+
+test("the printed command makes a node a member inside the user's own unit", async () => {
+  await startFirst();
+  await machine.run(`troupe token create ${FIRST} > /run/join.token
+    troupe node join --token-file /run/join.token --name second ${FLAGS}
+    troupe systemd-unit > ${UNIT}; systemctl enable --now troupe`);
+  const unit = () => machine.run(`cat ${UNIT}; systemctl show --property=MainPID troupe`);
+  const before = await unit();
+  await machine.run(join);
+  await expectHealthyMembers();
+  expect(await unit()).toBe(before);
+  expect(await programsOfUnit()).toEqual(['nats-server', 'node', 'node', 'node']);
+  await machine.run('systemctl restart troupe; troupe up --detach --wait 10m');
+  await expectHealthyMembers();
+  expect(await programsOfUnit()).toEqual(['nats-server', 'node', 'node', 'node']);
 });

@@ -3,9 +3,11 @@
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer as createHttpServer } from 'node:http';
 import { request } from 'node:https';
 import { type AddressInfo, createServer } from 'node:net';
 import { credsAuthenticator, wsconnect } from '@nats-io/nats-core';
+import { build } from 'esbuild';
 import { WebSocket } from 'ws';
 import { parse } from 'yaml';
 import { serverPaths } from '../../daemon/nats-server/index.ts';
@@ -14,6 +16,7 @@ import { roleProcesses, serverProcesses } from '../../daemon/supervision/roles.t
 import { freePort } from '../../messaging/nats-server/process.ts';
 import { runProgram } from '../../messaging/system/programs.ts';
 import { isApiValidFor } from '../support/api-certificate.ts';
+import { launchBrowser, openPage } from '../support/browser.ts';
 import { npmEnvironment } from '../support/installed-package.ts';
 import { leftovers, troupe, until } from '../support/real-cluster.ts';
 
@@ -246,6 +249,39 @@ test("the WebSocket listener admits only the application account's credentials, 
   for (const file of [undefined, ...['admin', 'system', 'host-n1-host', 'node-n1'].map(creds)])
     await expect(connect(file)).rejects.toThrow(/Authorization Violation/i);
   await expect(connect(page.creds, 'ws')).rejects.toThrow();
+});
+
+test("the guide's code connects from a page of another origin in Chromium", async () => {
+  const listener = `localhost:${await freePort('127.0.0.1')}`;
+  await up(`--websocket-listen ${listener}`);
+  await run(`credential create browser --publish echo --subscribe echo --nats ${root}/browser`);
+  const context = JSON.parse(readFileSync(`${root}/browser/context.json`, 'utf8'));
+  const guide = readFileSync('docs/guides/nats-identity.md', 'utf8');
+  const contents = `${/## Browsers.*?```js\n(.*?)```/s.exec(guide)![1]!.replace('10.0.0.1:8443', listener)}
+    nats.subscribe('echo', { callback: (_, message) => message.respond(message.data) });
+    document.body.textContent = (await nats.request('echo', 'hello')).string();`;
+  const { outputFiles } = await build({
+    stdin: { contents, resolveDir: process.cwd() },
+    define: {
+      creds: JSON.stringify(readFileSync(context.creds, 'utf8')),
+      inboxPrefix: JSON.stringify(context.inbox_prefix),
+    },
+    bundle: true,
+    format: 'esm',
+    write: false,
+  });
+  await using browser = await launchBrowser();
+  await using site = createHttpServer((_, response) =>
+    response.setHeader('content-type', 'text/html').end('<body>'),
+  ).listen(0, '127.0.0.1');
+  await once(site, 'listening');
+  const url = `http://127.0.0.1:${(site.address() as AddressInfo).port}`;
+  // The test above checks the certificate.
+  const { page, errors } = await openPage(browser, url, { ignoreHTTPSErrors: true });
+  await page.addScriptTag({ type: 'module', content: outputFiles[0]!.text });
+  await until('the page ends', async () => errors[0] || (await page.textContent('body')) || undefined);
+  expect([errors, await page.textContent('body')]).toEqual([[], 'hello']);
+  await page.close();
 });
 
 test('a cluster in the foreground gets new flags, and keeps running', async () => {
