@@ -47,8 +47,6 @@ const MAX_TEXT_LENGTH = 512;
 /** The copies that one host stores at once. Further ones are only logged. */
 const MAX_UNAWAITED = 256;
 const TRANSIENT: readonly ErrorCode[] = ['UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS'];
-/** The answers of admission, which the same dead letter would get again. */
-const REFUSALS: readonly ErrorCode[] = ['FORBIDDEN', 'INVALID', 'BAD_REQUEST', 'CONFLICT', 'NOT_FOUND'];
 const RETRY_DELAY = exponential(250, 10_000);
 
 export type DeadLetterHost = Pick<Runtime, 'world' | 'router'>;
@@ -90,16 +88,13 @@ type Content = Pick<DeadLetterSpec, 'event' | 'packedEvent' | 'publication' | 's
 
 const unawaited = new WeakMap<DeadLetterHost, number>();
 
-/**
- * Rejects while the cluster cannot store it. The caller then keeps the message, and tries again. One that admission
- * refuses is only logged, since its sender or its stream would wait without end.
- */
+/** Rejects while the cluster cannot store it. The caller then keeps the message, and tries again. */
 export async function storeDeadLetter(host: DeadLetterHost, failed: FailedMessage): Promise<void> {
   const parts = partsOf(host, failed);
   const error = await (parts ? createInParts(host, failed, parts) : createWhole(host, failed));
   if (!error) return;
   if (TRANSIENT.includes(error.code)) throw error;
-  if (failed.final === 'Answered' || REFUSALS.includes(error.code)) return logUnstored(host, failed, error);
+  if (failed.final === 'Answered') return logUnstored(host, failed, error);
   throw new TroupeError('UNAVAILABLE', `its dead letter cannot be stored: ${error.message}`, {
     cause: error,
   });

@@ -5,6 +5,7 @@ import { asTroupeError } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { deleteOptionsOf, isDryRun } from '../../../messaging/verb-options.ts';
 import { Deferral } from '../../../schemas/custom/costly.ts';
+import { deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { asServed, converted, inVersion, type Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -75,7 +76,7 @@ export async function admit(
     warn: (text) => void (warnings.length >= MAX_WARNINGS || warnings.includes(text) || warnings.push(text)),
     afterCommit: (listener) => void afterCommit.push(listener),
   };
-  const chain = host.registry.pluginsFor(id.plural, request.operation);
+  const chain = isOwnDeadLetter(request) ? [] : host.registry.pluginsFor(id.plural, request.operation);
   await runMutation(chain, request, host);
   const { object: valid, event, result, warnings: own } = await advance<VerbOutcome>(request.object);
   warnings.unshift(...own);
@@ -94,6 +95,15 @@ export async function admit(
     decision = decide(step, { ...outcome, object: await converted(request.object, stored) }, request);
   if (dryRun) return { ...decision, record: undefined, remove: false, effects: [], fact: undefined };
   return afterCommit.length > 0 ? { ...decision, afterCommit } : decision;
+}
+
+/**
+ * True if a host or an actor writes a dead letter for no user. It can be the only copy of a message, so no plugin may
+ * refuse or change it. One with an owner is the child of a user's kind.
+ */
+function isOwnDeadLetter({ id, user, from, object }: PendingRequest): boolean {
+  if (id.plural !== deadLetterKind.plural || user || object.metadata.ownerReferences?.length) return false;
+  return from !== undefined && from !== 'api' && !from.startsWith('node/');
 }
 
 /**

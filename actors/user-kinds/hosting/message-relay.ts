@@ -141,10 +141,11 @@ async function toMailbox(host: Host, caller: Caller, given: Outgoing): Promise<O
     const body = type === 'object.apply' ? ownDefinition(name, event.body) : ownProgress(type, event.body);
     return { subject: to(), data: encode({ type, body }), headers: headersOf(caller, given, 'host') };
   }
-  // A service that owns dead letters writes them like any other child, except those with a caller.
-  const hasCaller = type === CREATE && (event.body as DeadLetter | undefined)?.spec?.caller !== undefined;
+  // A service that owns dead letters writes its children like any others. Its runtime's have a caller, or no owner.
+  const { spec, metadata } = (event.body ?? {}) as Partial<DeadLetter>;
+  const isOwn = type === CREATE && (spec?.caller !== undefined || !metadata?.ownerReferences?.length);
   const isWithdrawal = 'isWithdrawal' in Object(event);
-  if (plural === deadLetterKind.plural && (hasCaller || isWithdrawal || !allowsKind(grant, 'owns', plural))) {
+  if (plural === deadLetterKind.plural && (isOwn || isWithdrawal || !allowsKind(grant, 'owns', plural))) {
     const own = isWithdrawal
       ? await ownWithdrawal(grant, host.bucket, id, type)
       : ownDeadLetter(grant, id, event);

@@ -64,18 +64,6 @@ test('poison messages become dead letters, and the messages after them are appli
   });
 });
 
-test('a dead letter that a quota refuses does not hold up the stream [long]', async () => {
-  await using cluster = await start();
-  const spec = { hard: { 'count/deadletters.messaging.troupe.dev': '1' } };
-  await cluster.apply({ apiVersion: 'v1', kind: 'ResourceQuota', metadata: { name: 'few' }, spec });
-  await cluster.advance('5s');
-  for (const data of [{ type: 'throw' }, { type: 'throw' }, add(1)])
-    await cluster.streams.publish('items.a', data);
-  await cluster.streams.drained();
-  expect((await cluster.actor(Journal, 'a').get()).status.context.items).toEqual([1]);
-  expect((await cluster.resource('deadletters').list()).items).toHaveLength(1);
-});
-
 test('a recreated stream delivers its messages, although their sequence numbers are old', async () => {
   await using cluster = await start();
   for (const items of [[1, 2, 3], [4], [5, 6, 7, 8]]) {
