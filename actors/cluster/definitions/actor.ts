@@ -17,7 +17,7 @@ import { groupOf } from '../../../schemas/kind.ts';
 import { builtInKinds, isBuiltInGroup } from '../../../schemas/kind-table.ts';
 import { invalid } from '../../../schemas/validate.ts';
 import { simulatedBackendReason } from '../../admission/webhooks/call.ts';
-import type { EffectScope } from '../../machines/index.ts';
+import { type EffectScope, outboxOf } from '../../machines/index.ts';
 import { defineKind, deleteObject, summarize, writeObjects } from '../../resources/index.ts';
 import {
   hasHost,
@@ -117,6 +117,12 @@ async function deleteObjects(force: boolean, scope: EffectScope): Promise<boolea
   const isHosted = Boolean(object.metadata.annotations?.[HOSTED]);
   const isRunning = isHosted && (await hasHost(world.bus, subjectsOf(cluster), plural));
   if (force || (isHosted && !isRunning)) {
+    if (!force && entries.some(({ record }) => outboxOf(record)?.messages?.length)) {
+      const message =
+        'its actors have undelivered messages: start a replica, or discard them by removing the finalizer';
+      scope.recordEvent({ type: 'Warning', reason: 'UndeliveredMessages', message });
+      return false;
+    }
     for (const { key, revision, record } of entries) {
       const deletedAt = await bucket.delete(key, revision);
       await removePagesOf({ bucket, world }, idOfKey(key), record);

@@ -90,6 +90,31 @@ test('messages arrive in order, also from a timer and a final state, and leave n
   expect(outcomes?.current).toHaveProperty('release');
 });
 
+test.each(['a replica starts', 'its finalizer is removed'])(
+  'a deleted definition keeps its undelivered messages until %s [long]',
+  async (end) => {
+    const { world, run, api, serve, service, ledgers, sender, ledger } = await started();
+    const definition = ['customresourcedefinitions', 'relays.actors.troupe.dev'] as const;
+    await run(ledgers.stop());
+    await run(sender.send(relay(add(1))));
+    await run(service.stop());
+    await run(api.delete(...definition));
+    await world.clock.advance(30_000);
+    expect((await recordAt(world, RELAY))?.actor.outgoing?.messages).toHaveLength(1);
+    const { items: events } = await run(api.list('events'));
+    expect(events).toContainEqual(expect.objectContaining({ reason: 'UndeliveredMessages' }));
+
+    await serve('ledgers2', [Ledger]);
+    if (end === 'a replica starts') await serve('s2');
+    else await run(api.patch(...definition, { metadata: { finalizers: null } }));
+    await world.clock.advance(30_000);
+    expect(await recordAt(world, RELAY)).toBeUndefined();
+    await expect(run(api.get(...definition))).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    if (end === 'a replica starts')
+      expect((await run(ledger.get())).status.context.items).toEqual({ a: [1] });
+  },
+);
+
 test('a message is applied once if its reply is lost and the sender stays down for long', async () => {
   const { world, run, serve, service, sender, ledger, items } = await started();
   world.network.faults = {
