@@ -34,12 +34,6 @@ export function isTooDeep(value: unknown, depth = 0): boolean {
   return false;
 }
 
-/** JSON.parse reads a number such as 1e999 as Infinity, which passes as a number and is then stored as null. */
-export function hasInfinity(value: unknown): boolean {
-  if (typeof value !== 'object' || value === null) return value === Infinity || value === -Infinity;
-  return (Array.isArray(value) ? value : Object.values(value)).some(hasInfinity);
-}
-
 /** A deeper value, which may be circular, does not count as ordinary. */
 const MAX_ORDINARY_DEPTH = 64;
 

@@ -2,7 +2,8 @@
 import { isUtf8 } from 'node:buffer';
 import { TroupeError } from '../../schemas/errors.ts';
 import { quote } from '../../schemas/findings.ts';
-import { hasInfinity, isTooDeep, MAX_DEPTH } from '../../schemas/json.ts';
+import { isTooDeep, MAX_DEPTH } from '../../schemas/json.ts';
+import { checkNumbers } from '../../schemas/numbers.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { parseYamlBody } from '../../schemas/yaml/task.ts';
 import { decodeProtobuf } from './protobuf.ts';
@@ -40,10 +41,7 @@ export function decodeBody(
   if (bytes.length > MAX_BODY_BYTES) {
     throw new TroupeError('TOO_LARGE', `the body has ${bytes.length} bytes; the limit is ${MAX_BODY_BYTES}`);
   }
-  const value = decoderFor(contentType)(bytes, onDuplicate);
-  if (isTooDeep(value)) throw unreadableBody(`it is nested more than ${MAX_DEPTH} levels deep`);
-  if (hasInfinity(value)) throw unreadableBody('it has a number that is too large');
-  return value;
+  return decoderFor(contentType)(bytes, onDuplicate);
 }
 
 /**
@@ -63,7 +61,8 @@ export function headOf(bytes: Buffer, contentType = 'application/json'): Partial
 function decoderFor(contentType: string): (bytes: Uint8Array, onDuplicate?: OnDuplicate) => unknown {
   if (JSON_TYPE.test(contentType)) return fromJson;
   if (YAML_TYPE.test(contentType)) return fromYaml;
-  if (contentType.split(';')[0]!.trim().toLowerCase() === PROTOBUF) return decodeProtobuf;
+  if (contentType.split(';')[0]!.trim().toLowerCase() === PROTOBUF)
+    return (bytes) => shallow(decodeProtobuf(bytes));
   const accepted = `application/json, application/yaml, ${PROTOBUF}`;
   throw new TroupeError(
     'UNSUPPORTED_MEDIA',
@@ -72,8 +71,19 @@ function decoderFor(contentType: string): (bytes: Uint8Array, onDuplicate?: OnDu
 }
 
 function fromJson(bytes: Uint8Array, onDuplicate?: OnDuplicate): unknown {
-  const value = parseJson(textOf(bytes), onDuplicate);
+  const text = textOf(bytes);
+  const value = parseJson(text, onDuplicate);
   if (value === undefined) throw unreadableBody('it is not JSON');
+  return checkedJson(value, text);
+}
+
+function checkedJson(value: unknown, text: string): unknown {
+  checkNumbers(shallow(value), text);
+  return value;
+}
+
+function shallow(value: unknown): unknown {
+  if (isTooDeep(value)) throw unreadableBody(`it is nested more than ${MAX_DEPTH} levels deep`);
   return value;
 }
 
@@ -94,7 +104,7 @@ function parseJson(text: string, onDuplicate?: OnDuplicate): unknown {
 function fromYaml(bytes: Uint8Array, onDuplicate?: OnDuplicate): unknown {
   const text = textOf(bytes);
   const json = text.startsWith('{') ? parseJson(text, onDuplicate) : undefined;
-  if (json !== undefined) return json;
+  if (json !== undefined) return checkedJson(json, text);
   if (bytes.length > MAX_YAML_BYTES) {
     const message = `the body has ${bytes.length} bytes of YAML; the limit is ${MAX_YAML_BYTES}, so use JSON`;
     throw new TroupeError('TOO_LARGE', message);
@@ -105,7 +115,7 @@ function fromYaml(bytes: Uint8Array, onDuplicate?: OnDuplicate): unknown {
     if (key) onDuplicate?.(`line ${line}: key ${key} already set in map`);
   }
   if (values.length !== 1) throw unreadableBody(`expected one object, found ${values.length}`);
-  return values[0];
+  return shallow(values[0]);
 }
 
 function textOf(bytes: Uint8Array): string {

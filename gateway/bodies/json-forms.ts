@@ -1,4 +1,6 @@
 // Converts the protobuf messages that have a special JSON form, such as Time, Quantity and IntOrString.
+import { isTooDeep } from '../../schemas/json.ts';
+import { checkNumbers } from '../../schemas/numbers.ts';
 import { preciseTimestamp, timestamp } from '../../schemas/time.ts';
 
 /** The decoded fields of a message. Those of a time are numbers. */
@@ -21,14 +23,21 @@ export const JSON_FORMS: Readonly<Record<string, (values: Values) => unknown>> =
   },
   Quantity: ({ string = '' }) => string || '0',
   IntOrString: ({ type = 0, intVal = 0, strVal = '' }) => (type === 0 ? intVal : strVal),
-  FieldsV1: ({ Raw }) => JSON.parse(String(Raw ?? '{}')),
-  RawExtension: ({ raw }) => JSON.parse(String(raw ?? 'null')),
-  JSON: ({ raw }) => JSON.parse(String(raw ?? '') || 'null'),
+  FieldsV1: ({ Raw }) => embedded(String(Raw ?? '{}')),
+  RawExtension: ({ raw }) => embedded(String(raw ?? 'null')),
+  JSON: ({ raw }) => embedded(String(raw ?? '') || 'null'),
   JSONSchemaPropsOrArray: ({ schema, schemas }) => schemas ?? schema,
   JSONSchemaPropsOrBool: ({ schema, allows = false }) => schema ?? allows,
   JSONSchemaPropsOrStringArray: ({ schema, property }) => property ?? schema,
   ExtraValue: ({ items = [] }) => items,
 };
+
+function embedded(text: string): unknown {
+  const value: unknown = JSON.parse(text);
+  // The whole body is then refused for its depth.
+  if (!isTooDeep(value)) checkNumbers(value, text);
+  return value;
+}
 
 function millisecondsOf(seconds: number): number {
   if (seconds < YEARS.from || seconds >= YEARS.to)

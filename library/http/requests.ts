@@ -4,7 +4,8 @@ import { sha256 } from '../../messaging/system/digest.ts';
 import { PAGE } from '../../schemas/custom/page-protocol.ts';
 import { TAG } from '../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { isPlainObject } from '../../schemas/json.ts';
+import { isPlainObject, isTooDeep } from '../../schemas/json.ts';
+import { checkNumbers } from '../../schemas/numbers.ts';
 import { refuse } from '../../schemas/options.ts';
 import type { UncheckedEvent } from './options.ts';
 
@@ -51,6 +52,8 @@ export async function eventIn(
   if (hasTag) refuse('body', `the field name "${TAG}" is reserved`);
   if (!isPlainObject(event) || typeof event.type !== 'string')
     refuse('body', 'must be an event with a "type"');
+  // A deeper event is refused when it is sent.
+  if (!isTooDeep(event)) checkNumbers(event, bytes);
   return event as UncheckedEvent;
 }
 

@@ -1,6 +1,7 @@
 // Converts YAML syntax trees to JSON values with kubectl's rules for tags, aliases, merge keys and repeated keys.
 import { type Alias, isAlias, isMap, isScalar, isSeq, type Node, type Scalar, type YAMLMap } from 'yaml';
 import { isPlainObject } from '../json.ts';
+import { type FieldPath, integerProblem } from '../numbers.ts';
 import { keyText, plainValue, type ScalarValue } from './scalars.ts';
 
 export const MAX_DEPTH = 64;
@@ -29,6 +30,8 @@ export class ValueReader {
   private aliasedBytes = 0;
   /** The outermost alias that is being expanded. */
   private alias: Alias | undefined;
+  /** Leads to the value that is being read. */
+  private readonly path: FieldPath = [];
 
   constructor(report: Reporter) {
     this.report = report;
@@ -54,8 +57,19 @@ export class ValueReader {
       throw this.report.error(node!, `${keyText(value)} is not a valid JSON number`);
     }
     if (typeof value !== 'bigint') return value;
-    if (String(Number(value)) !== String(value)) this.warn(node!, 'an integer above 2^53 is rounded');
+    if (String(Number(value)) !== String(value)) {
+      const problem = integerProblem(String(value), this.path);
+      if (problem) throw this.report.error(node!, problem);
+      this.warn(node!, 'an integer above 2^53 is rounded');
+    }
     return Number(value);
+  }
+
+  private valueAt(at: string | number, node: Node | null, depth: number): unknown {
+    this.path.push(at);
+    const value = this.value(node, depth);
+    this.path.pop();
+    return value;
   }
 
   private read(node: Node | null, depth: number): unknown {
@@ -67,7 +81,7 @@ export class ValueReader {
       if (this.aliasedBytes > MAX_ALIASED_BYTES) throw this.report.error(alias, 'excessive aliasing');
     } else if (node.anchor) this.anchors.set(node.anchor, node);
     if (isScalar(node)) return this.scalar(node);
-    if (isSeq(node)) return node.items.map((item) => this.value(item as Node, depth + 1));
+    if (isSeq(node)) return node.items.map((item, at) => this.valueAt(at, item as Node, depth + 1));
     if (isMap(node)) return this.map(node as YAMLMap<Node, Node>, depth + 1);
     this.alias ??= node;
     const value = this.read(this.resolve(node), depth);
@@ -110,7 +124,7 @@ export class ValueReader {
       const name = keyText(given);
       if (written.has(name)) this.warn(key, `duplicate key ${JSON.stringify(name)}; the last value is used`);
       written.add(name);
-      entries.set(name, this.value(value, depth));
+      entries.set(name, this.valueAt(name, value, depth));
     }
     return Object.fromEntries(entries);
   }

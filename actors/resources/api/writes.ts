@@ -15,9 +15,9 @@ import type { Message } from '../../../messaging/ports.ts';
 import { RESERVED_EVENT, routeHeader } from '../../../messaging/user-event.ts';
 import { deleteOptionsOf, isMutation } from '../../../messaging/verb-options.ts';
 import { isStatus, TroupeError } from '../../../schemas/errors.ts';
-import { hasInfinity } from '../../../schemas/json.ts';
 import { asServed, converted } from '../../../schemas/kind.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
+import { checkNumbers } from '../../../schemas/numbers.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import {
   type ActorResponse,
@@ -54,7 +54,7 @@ export async function handleWrite(
   checkKindSize(definition.kind, address, message.data.length);
   const given = decode(message.data);
   checkDepth(given);
-  if (hasInfinity(given)) throw new TroupeError('BAD_REQUEST', 'the body has a number that is too large');
+  checkNumbers(given, message.data);
   // The router and the owner's ledger read `dryRun` from the options only.
   const deletion = verb === 'delete' ? { dryRun: deleteOptionsOf(given, options).dryRun } : {};
   const id = messageIdOf(message.headers);

@@ -64,6 +64,7 @@ test.each([
   ['', 'a command is required'],
   ['send door a', 'expected one actor'],
   [`send door a '{'`, 'the event is not JSON'],
+  [`send door a '{"type":"open","id":9007199254740993}'`, 'id is an integer above 2^53'],
   ['send door a open', 'does not handle "open"'],
   ['send door a open --timeout 1s', '--timeout needs --until'],
   ['pause pod web', 'pod is not a kind from defineKind'],

@@ -163,9 +163,9 @@ spec:
   expect(read(toYaml(object))[0]!.value).toEqual(JSON.parse(JSON.stringify(object)));
 });
 
-test('warns about duplicate keys, unknown tags and rounded integers', () => {
+test('warns about duplicate keys, unknown tags and the rounded maximum of int64', () => {
   const warnings: string[] = [];
-  const text = 'a: 1\na: 2\nb: !secret x\nc: 9007199254740993\n';
+  const text = 'a: 1\na: 2\nb: !secret x\nc: 9223372036854775807\n';
   parseManifests(text, 'web.yaml', { onWarning: (warning) => warnings.push(warning) });
   expect(warnings).toEqual([
     'web.yaml:2: duplicate key "a"; the last value is used',
