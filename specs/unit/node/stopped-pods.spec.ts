@@ -224,3 +224,19 @@ describe('after a stop', () => {
     ]);
   });
 });
+
+test.each(['stop', 'cutPower'] as const)(
+  'the next agent keeps the last state of a container that started again after %s',
+  async (how) => {
+    const { clock, machine, statusOf, ...ends } = await started();
+    await ends[how]();
+    await machine.start('n1', SECOND_BOOT);
+    await clock.advance(40_000);
+    const before = (await statusOf('web')).containerStatuses;
+    expect(before).toMatchObject([{ restartCount: 1, lastState: { terminated: {} } }]);
+    await machine.agent!.stop({ leavePods: true });
+    await machine.start('n1', SECOND_BOOT);
+    await clock.advance(40_000);
+    expect((await statusOf('web')).containerStatuses).toEqual(before);
+  },
+);

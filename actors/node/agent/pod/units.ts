@@ -183,7 +183,10 @@ export class PodUnits {
       unit.recordRun(id);
       this.owner.containerId(id);
     }
-    const [observation, last] = [...runs].reverse();
+    // The first run in a sandbox follows the last one in the sandbox before.
+    const earlier = this.history.get(unit.name)?.last;
+    const isPrevious = earlier?.state === 'exited' && earlier.attempt === runs[0]!.attempt - 1;
+    const [observation, last] = [...(isPrevious ? [earlier] : []), ...runs].reverse();
     const health = checkpoint.health?.[unit.name];
     const at = node.clock.now();
     unit.send({ type: 'container.adopted', observation: observation!, last, crashCount, health, at });
