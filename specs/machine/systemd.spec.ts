@@ -107,7 +107,8 @@ test("the OOM killer prefers every pod to the node's processes", async () => {
   const node = `-999 ${process.execPath.split('/').at(-1)}`;
   const shim = '-998 containerd-shim';
   const found = scores.split('\n').filter((line) => /node$|containerd|nats/.test(line));
-  expect(found.sort()).toEqual([shim, shim, '-999 containerd', '-999 nats-server', node, node, node]);
+  // The supervisor, the host, the agent and the DNS process run on Node.js.
+  expect(found.sort()).toEqual([shim, shim, '-999 containerd', '-999 nats-server', node, node, node, node]);
 });
 
 test('restarting the unit and reloading systemd keep containers and their limits', async () => {

@@ -105,8 +105,8 @@ test('nodes import OCI and Docker archives, and refuse a damaged one and one for
   );
   const notTar = Buffer.alloc(1_024, 'text');
   const rootfs = { type: 'layers', diff_ids: [digestOf(notTar)] };
-  expect(await errorFor(imageOf(gzipSync(notTar), config({ rootfs })))).toContain(
-    'error: node/n2: containerd did not import the archive: failed to extract layer',
+  expect(await errorFor(imageOf(gzipSync(notTar), config({ rootfs })))).toMatch(
+    /error: node\/n2: containerd did not import the archive: .*failed to extract layer/,
   );
 }, 120_000);
 
