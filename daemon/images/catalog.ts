@@ -108,7 +108,11 @@ export function replacedImages({ images }: Catalog): KeptImage[] {
   );
 }
 
-export const isClaimed = ({ claims }: Catalog, name: string): boolean =>
+/** The replaced images to which no running import can go back. */
+export const unneededImages = (catalog: Catalog): KeptImage[] =>
+  replacedImages(catalog).filter(({ name }) => !isClaimed(catalog, name));
+
+const isClaimed = ({ claims }: Catalog, name: string): boolean =>
   claims.some(({ names }) => names.includes(name));
 
 /** Counts a shared copy once. */

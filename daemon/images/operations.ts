@@ -23,13 +23,13 @@ import {
   type Catalog,
   type Claim,
   type Copy,
-  isClaimed,
   type KeptImage,
   reaches,
   releasesToDrop,
   replacedImages,
   selects,
   storedParts,
+  unneededImages,
 } from './catalog.ts';
 import { nodeOpener } from './delivery.ts';
 import { IMAGE_STORE_TIMES, type ImageStore } from './store.ts';
@@ -103,18 +103,21 @@ async function makeRoom(
   names: readonly string[],
   blobs: ReadonlyMap<string, DescribedBlob>,
 ) {
-  const [before, limitBytes] = await Promise.all([
+  const [catalog, limitBytes] = await Promise.all([
     store.catalog(),
     store.limitBytes(),
     waitForCurrentView(host),
   ]);
+  // A host that died during an import has left them.
+  const unneeded = unneededImages(catalog);
+  const before = { ...catalog, images: catalog.images.filter((image) => !unneeded.includes(image)) };
   const stored = storedCopies(before);
   const copyOf = ({ digest, size }: DescribedBlob) => stored.get(digest) ?? store.newCopy(size);
   const copies = Object.fromEntries([...blobs].map(([digest, blob]) => [digest, copyOf(blob)]));
   const claim = { id: host.world.random.token(12), names, copies };
   const dropped = releasesToDrop(before, claim, limitBytes, (name) => rollbacksTo(host.view, name));
   await store.claim(claim);
-  await store.drop(dropped);
+  await store.drop([...unneeded, ...dropped]);
   // A node that is told of a release while it is still kept leaves it pinned.
   if (dropped.length > 0) await store.addDropped(dropped);
   return { claim, before, dropped };
@@ -281,8 +284,7 @@ async function whileClaimed(
     // After a failure, the claim expires, and the next import or removal deletes its blobs.
     const release = async () => {
       await store.release(claim);
-      const catalog = await store.catalog();
-      await store.drop(replacedImages(catalog).filter(({ name }) => !isClaimed(catalog, name)));
+      await store.drop(unneededImages(await store.catalog()));
     };
     await store.exclusively(release).catch(() => {});
   }

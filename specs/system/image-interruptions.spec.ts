@@ -3,6 +3,7 @@
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { importArchive } from '../../client/images/import.ts';
+import { IMAGE_STORE_LIMITS } from '../../daemon/images/catalog.ts';
 import { DELIVERY_TIMES, ImageDelivery } from '../../daemon/images/delivery.ts';
 import { serveImages } from '../../daemon/images/service.ts';
 import { IMAGE_STORE_TIMES, ImageStore } from '../../daemon/images/store.ts';
@@ -193,6 +194,22 @@ test('an import that fails on every node after it has moved the name is undone',
   expect((await spec.importArchive(archiveOf(['app:v1']))).err).toContain('sync failed');
   expect(await keptContents(spec)).toEqual(before);
   await converges(spec, [node]);
+});
+
+test('an image that a dead host has replaced takes no room from the next import', async () => {
+  injectLimits(IMAGE_STORE_LIMITS, { bytes: 1_000_000 });
+  await using spec = await mortalCluster();
+  const node = await spec.addNode('n1');
+  const die = await spec.serve();
+  await spec.importArchive(archiveOf(['app:v1'], [400_000]));
+  aroundImports(node, die, () => {});
+  await spec.importArchive(archiveOf(['app:v1'], [400_000]));
+  injectLimits(IMAGE_STORE_TIMES, { claimMs: 3_000 });
+  await holds('the claim has expired', async () => (await spec.store.catalog()).claims.length === 0);
+  expect(await spec.kept()).toEqual(['app:v1', 'app:v1'].map(full));
+  await spec.serve();
+  expect(await spec.importArchive(archiveOf(['web:v1'], [400_000]))).toMatchObject({ code: 0, err: '' });
+  expect(await spec.kept()).toEqual(['app:v1', 'web:v1'].map(full));
 });
 
 test('a node whose labels change back gets the earlier content again', async () => {
