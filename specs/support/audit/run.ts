@@ -2,6 +2,7 @@
 // stop, the operator retries, and the auditor judges.
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
+import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { usePageTime } from '../recovery/page-time.ts';
 import { audit } from './auditor.ts';
 import { CALLERS, operating, recordAnswer } from './callers.ts';
@@ -48,7 +49,8 @@ export async function run(site: Site, journal: Journal, coverage: Coverage): Pro
       rule: 'a correct program gets no internal error',
       detail: `${error.code} ${error.stack ?? error.message}`,
     });
-  const ended = new AbortController();
+  // Each copy that is planned waits on it.
+  const ended = sharedAbortController();
   await jetStreamOf(tool.store).createStream(STREAM, ['work.>']);
   await service.start();
   watchBucket(site, journal, ended.signal).catch(unexpected);
