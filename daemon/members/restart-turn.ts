@@ -4,6 +4,8 @@ import { dirname } from 'node:path';
 import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { directoryFlag } from '../printed-command.ts';
+import { isOnTrial } from '../state/plan-trial.ts';
+import { statePaths } from '../state/state-directory.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import { type ClusterHealth, isHealthy, verifiedHealth } from './health.ts';
 import { type MemberList, type Membership, nameOf, quorumOf, serverUrls } from './list.ts';
@@ -24,9 +26,7 @@ export async function takeRestartTurn(
 ): Promise<AsyncDisposable | undefined> {
   const { cluster, clock, signal } = store;
   const policy = unlessRefused(clock, ELECTION_MS);
-  let mark: MemberList['restarting'];
-  const isOwn = ({ restarting }: MemberList) =>
-    restarting?.server === known.self && restarting.until === mark?.until;
+  const paths = statePaths(dirname(store.directory));
   const read = async () => {
     await using admin = await connectAdmin(store, serverUrls(known));
     return (await readList(admin, cluster))!;
@@ -39,15 +39,13 @@ export async function takeRestartTurn(
     // The list is read first, so the write fails if another member has taken a turn since the health was read.
     const stored = await read().catch((error: Error) => error);
     const membership = stored instanceof Error ? known : { ...known, ...stored };
-    // The reply to an earlier attempt was lost.
-    if (isOwn(membership.list)) return true;
     if (!needsTurn(membership, await verifiedHealth(store, membership), clock.now())) return false;
     if (stored instanceof Error) throw stored;
-    mark ??= { server: known.self, until: clock.now() + STOP_MS + withinMs };
-    await write({ ...stored.list, restarting: mark }, stored.revision);
+    const restarting = { server: known.self, until: clock.now() + STOP_MS + withinMs };
+    await write({ ...stored.list, restarting }, stored.revision);
     return true;
   }).catch((cause: Error) => {
-    const stop = `"troupe stop --keep-containers${directoryFlag(dirname(store.directory))}"`;
+    const stop = `"troupe stop --keep-containers${directoryFlag(paths.directory)}"`;
     throw new TroupeError(
       'SETUP',
       `nothing was changed, because a restart of this member's nats-server could stop the cluster: ` +
@@ -56,11 +54,11 @@ export async function takeRestartTurn(
     );
   });
   const end = async () => {
-    // The supervisor continues an interrupted change. A mark that stays expires.
-    if (signal.aborted) return;
+    // The supervisor continues a change that was interrupted, or that another command began. A mark that stays expires.
+    if (signal.aborted || isOnTrial(paths)) return;
     await retry(policy, signal, async () => {
       const { list, revision } = await read();
-      if (isOwn(list)) await write({ ...list, restarting: undefined }, revision);
+      if (list.restarting?.server === known.self) await write({ ...list, restarting: undefined }, revision);
     }).catch(() => {});
   };
   return isTaken ? { [Symbol.asyncDispose]: end } : undefined;
@@ -80,7 +78,7 @@ export function needsTurn(
   const running = members.filter(({ store }) => store !== 'unreachable');
   if (!running.some(({ member }) => member.server === self) || running.length < quorumOf(members.length))
     return false;
-  if (list.restarting && now < list.restarting.until) {
+  if (list.restarting && list.restarting.server !== self && now < list.restarting.until) {
     const seconds = Math.ceil((list.restarting.until - now) / 1_000);
     const name = nameOf(membership, list.restarting.server);
     throw new TroupeError('SETUP', `member "${name}" is restarting. Wait for that, at most ${seconds} s`);

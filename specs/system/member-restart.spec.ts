@@ -3,10 +3,14 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { readMembership } from '../../daemon/members/list.ts';
+import { takeRestartTurn } from '../../daemon/members/restart-turn.ts';
 import { supervisorPid } from '../../daemon/start.ts';
+import { beginTrial, endTrial } from '../../daemon/state/plan-trial.ts';
 import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { serverProcesses } from '../../daemon/supervision/roles.ts';
 import { freePort } from '../../messaging/nats-server/process.ts';
+import { systemClock } from '../../messaging/system/index.ts';
 import { Machine, WAIT } from '../support/members/machine.ts';
 import { leftovers } from '../support/real-cluster.ts';
 
@@ -63,6 +67,31 @@ test('of two changes at the same time, one is refused until the other has finish
   expect([first!.code, other.code]).toEqual([1, 0]);
   expect(stateOf(first!.one)).toEqual(first!.before);
   expect(await change(first!.one)).toMatchObject({ code: 0 });
+});
+
+test('a change can be repeated after an interruption, and then ends the turn', async () => {
+  const store = { directory: statePaths(m1.directory).nats, cluster: 'dev', clock: systemClock() };
+  const command = new AbortController();
+  const turn = await takeRestartTurn(
+    { ...store, signal: command.signal },
+    readMembership(store.directory)!,
+    600_000,
+  );
+  command.abort();
+  await turn![Symbol.asyncDispose]();
+  expect((await change(m2)).stderr).toContain('member "m1" is restarting');
+
+  // A repeat that is refused, because the supervisor is still at work, must leave the turn.
+  const paths = statePaths(m1.directory);
+  const { signal } = new AbortController();
+  const repeat = await takeRestartTurn({ ...store, signal }, readMembership(store.directory)!, 600_000);
+  beginTrial(paths, readPlan(paths)!);
+  await repeat![Symbol.asyncDispose]();
+  await endTrial(paths);
+  expect((await change(m2)).stderr).toContain('member "m1" is restarting');
+
+  expect(await change(m1)).toMatchObject({ code: 0 });
+  expect(await change(m2)).toMatchObject({ code: 0 });
 });
 
 test('while a member is down, only a change that restarts nats-server is refused', async () => {
