@@ -70,7 +70,7 @@ export const command: CommandDefinition<HostFlags> = {
     // A mistyped flag must not use up the token.
     for (const parse of [parseLivenessFlags, parseAuditFlags]) parse(flags, 'host');
     const { signal } = io;
-    await joinIfNeeded({ ...own, name, contextFile, trace });
+    await joinIfNeeded({ ...own, name, cluster: globals.cluster, contextFile, trace });
     const all = plan ? flags : { ...inheritedFlags(stateDirectory), ...flags };
     const liveness = parseLivenessFlags(all, 'host') ?? plan?.liveness;
     const audit = parseAuditFlags(all, 'host') ?? plan?.audit;

@@ -53,7 +53,7 @@ export const command: CommandDefinition<NodeFlags> = {
     const hasContext =
       hasJoinToken(flags, io) || globals.contextFile !== undefined || existsSync(contextFile);
     const given = await givenNodeConnection(session, cluster, hasContext);
-    await joinIfNeeded({ ...own, name, contextFile, trace });
+    await joinIfNeeded({ ...own, name, cluster: globals.cluster, contextFile, trace });
     collectStreamBuffers();
     answerWatchdog();
     await runNode({

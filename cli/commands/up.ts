@@ -302,10 +302,7 @@ async function joinToken(
   parseWebsocketListen(flags.websocketListen);
   if (!hasJoinToken(flags, io))
     throw new UsageError('--join needs a token: TROUPE_TOKEN or --token-file', 'up');
-  const token = await readJoinToken(flags, io, 'up');
-  if (cluster !== undefined && cluster !== token.cluster)
-    throw new UsageError(`the token is for cluster "${token.cluster}", not "${cluster}"`, 'up');
-  return token;
+  return readJoinToken(flags, io, 'up', cluster);
 }
 
 interface StartOptions {

@@ -50,10 +50,10 @@ export async function runJoinCommand(
     throw new UsageError(`invalid --wait "${flags.wait}": use a duration`, role);
   // Report a mistyped flag before waiting for a token on standard input.
   parseSettings(flags, role, parseRuntime(flags, role));
-  const token = hasJoinToken(flags, io) ? await readJoinToken(flags, io, role) : undefined;
+  const token = hasJoinToken(flags, io)
+    ? await readJoinToken(flags, io, role, session.globals.cluster)
+    : undefined;
   const cluster = token?.cluster ?? session.globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
-  if ((session.globals.cluster ?? cluster) !== cluster)
-    session.warn(`Warning: --cluster does not apply with a token of cluster "${cluster}". It is ignored`);
   const directory = flags.directory ?? defaultStateDirectory(cluster, io.env);
   const previous = committedPlan(statePaths(directory));
   const merged = mergeFlags(flags, previous?.joined?.role === role ? previous : undefined);

@@ -23,6 +23,8 @@ export interface ForegroundJoinOptions {
   readonly flags: TokenFlags;
   readonly role: JoinRole;
   readonly name: string;
+  /** The value of `--cluster`. */
+  readonly cluster?: string;
   readonly directory: string;
   readonly contextFile: string;
   readonly io: Io;
@@ -60,7 +62,7 @@ export async function joinIfNeeded(options: ForegroundJoinOptions): Promise<void
   }
   await checkMayReplace(contextFile, paths);
   using _lock = await lockDirectory(directory);
-  const token = await readJoinToken(flags, io, role);
+  const token = await readJoinToken(flags, io, role, options.cluster);
   const { joinCluster } = await import('../../daemon/join/join.ts');
   const { signal } = io;
   const policy: RetryPolicy = {

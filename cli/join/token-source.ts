@@ -16,21 +16,28 @@ export function hasJoinToken({ token, tokenFile }: TokenFlags, { env }: Pick<Io,
   return token !== undefined || tokenFile !== undefined || Boolean(env.TROUPE_TOKEN);
 }
 
-/** Errors: a UsageError if there is no token, `BAD_REQUEST` if it is malformed. */
+/** Errors: a UsageError if there is no token or it is not for `cluster`, `BAD_REQUEST` if it is malformed. */
 export async function readJoinToken(
-  { token, tokenFile }: TokenFlags,
+  flags: TokenFlags,
   io: Io,
   command: string,
+  cluster: string | undefined,
 ): Promise<JoinToken> {
+  const token = parseJoinToken(await tokenText(flags, io, command), command === 'up');
+  if (cluster !== undefined && cluster !== token.cluster)
+    throw new UsageError(`the token is for cluster "${token.cluster}", not "${cluster}"`, command);
+  return token;
+}
+
+async function tokenText({ token, tokenFile }: TokenFlags, io: Io, command: string): Promise<string> {
   if (token !== undefined && tokenFile !== undefined) {
     throw new UsageError('--token and --token-file cannot be used together', command);
   }
-  const isForMember = command === 'up';
   const file = token === '-' ? '-' : tokenFile;
-  if (file !== undefined) return parseJoinToken(await readText(file, io), isForMember);
+  if (file !== undefined) return readText(file, io);
   const text = token ?? io.env.TROUPE_TOKEN;
   if (!text) throw new UsageError('a token is needed: --token-file FILE, --token - or TROUPE_TOKEN', command);
-  return parseJoinToken(text, isForMember);
+  return text;
 }
 
 async function readText(file: string, io: Io): Promise<string> {
