@@ -174,6 +174,6 @@ async function verify(session: Session, file: string, flags: BackupFlags): Promi
   await using source = await openBackup(session, file, { repositoryConfig, key, paths });
   for (const line of describeBackup(source)) session.print(line);
   for (const omission of source.backup.omissions ?? []) session.warn(omission);
-  if (source.isIncomplete)
+  if (source.gaps.length > 0)
     throw new TroupeError('SETUP', `${source.name} can be restored, but is incomplete`);
 }

@@ -47,7 +47,7 @@ import { previewRestore } from '../restore/preview.ts';
 import { Replacement } from '../restore/replacement.ts';
 import { restoreTarget } from '../restore/target.ts';
 import type { Session } from '../session.ts';
-import { describeBackup, openBackup } from '../up/backup-source.ts';
+import { checkNoGaps, describeBackup, openBackup } from '../up/backup-source.ts';
 import { type LostNodes, offerToRemoveNodes } from '../up/lost-nodes.ts';
 import { withTransfer } from '../up/transfer.ts';
 
@@ -107,11 +107,12 @@ export const command: CommandDefinition<RestoreFlags> = {
     const snapshot = { ...saved, streams };
     const { cluster, records, revision } = snapshot;
     const contents = `${records.length} records of cluster "${cluster}" from revision ${revision}`;
-    const options = { ...flags, key, source: wanted! };
+    const options = { ...flags, key, source: wanted!, gaps: withStreams === false ? [] : source.gaps };
     if (dryRun) {
       for (const line of describeBackup({ ...source, backup: { ...source.backup, streams } }))
         session.print(line);
-      return previewRestore(session, paths, snapshot, options);
+      await previewRestore(session, paths, snapshot, options);
+      return checkNoGaps('the restore would be incomplete', options.gaps);
     }
     const report = (next: string) => {
       session.print(`restored ${contents}; ${next}`);
@@ -250,7 +251,7 @@ function restoreExternal(
       restoreMissingStreams(
         accounts,
         await replacement.save(lost?.backup ?? backup, isIncomplete, transfer),
-        transfer,
+        replacement.restoreOptions(transfer),
       ),
     );
     await loadSnapshot(access, restored, plan?.replicas);

@@ -52,7 +52,7 @@ export async function findClaimData(
   awaited?: string,
 ): Promise<ClaimData> {
   const client = await session.client();
-  const { namespace = '', uid } = claim.metadata;
+  const { namespace = '' } = claim.metadata;
   const volumes = (await client.list(VOLUMES)).items as PersistentVolume[];
   const nodes = (await client.list('nodes')).items as Node[];
   const retained = volumes.find((one) => isRetainedFor(one, claim) && !homeOf(one, nodes)?.loss);
@@ -64,11 +64,7 @@ export async function findClaimData(
     const warning = newerDataWarning(claim, source);
     return { note: `with ${source}`, warning, patch: { spec: { volumeName: name } }, prepare };
   }
-  const missing = (note: string): ClaimData => ({
-    note,
-    isMissing: true,
-    patch: from(PLACEHOLDER + uid, claim),
-  });
+  const missing = (note: string) => missingData(claim, note);
   const catalog = await readCatalog(session, claim);
   const warning = successorWarning(catalog, claim);
   if (warning && !isSnapshotOf(catalog.snapshots[0]!, claim)) session.warn(`Warning: ${warning}`);
@@ -89,6 +85,12 @@ export async function findClaimData(
     prepare: () => importSnapshot(session, { namespace, name }, snapshot),
   };
 }
+
+export const missingData = (claim: VolumeClaim, note: string): ClaimData => ({
+  note,
+  isMissing: true,
+  patch: from(PLACEHOLDER + claim.metadata.uid, claim),
+});
 
 const newerDataWarning = ({ metadata }: VolumeClaim, source: string): string =>
   `claim ${metadata.name} gets ${source}, which is newer than the backup. ` +

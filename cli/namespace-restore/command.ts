@@ -7,7 +7,8 @@ import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { labelErrors } from '../../schemas/names.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
-import { type OpenBackup, openBackup } from '../up/backup-source.ts';
+import { checkNoGaps, type OpenBackup, openBackup } from '../up/backup-source.ts';
+import { STREAMS } from '../volumes/consumers.ts';
 import { removeOldLookups } from '../volumes/import-snapshot.ts';
 import { refusal } from '../volumes/objects.ts';
 import { checkHasSameUsers } from './owners.ts';
@@ -50,10 +51,13 @@ export async function restoreNamespace(
   const kinds = await client.kinds.refresh();
   await checkHasSameUsers(session, backup);
   if (!dryRun) await removeOldLookups(session);
+  const hasStreams = backup.objects.some(({ plural }) => plural === STREAMS || plural === 'natsbuckets');
+  const gaps = hasStreams && flags.streams !== false ? [...source.gaps] : [];
   const outcome = await new NamespaceRestore(session, client, kinds, backup, dryRun).run(async () => {
     if (flags.streams === false || streams.length === 0) return;
     const context = await session.context(flags.directory);
-    await restoreStreams(session, streams, { context, signer: readPlan(paths)?.natsSigner, dryRun });
+    const signer = readPlan(paths)?.natsSigner;
+    await restoreStreams(session, streams, { context, signer, dryRun, onGap: (gap) => gaps.push(gap) });
   });
   session.print('Left out:');
   for (const { plural, count, reason } of backup.omissions)
@@ -63,6 +67,7 @@ export async function restoreNamespace(
   const created = `${outcome.created} ${dryRun ? 'to create' : 'created'}`;
   session.print(`Objects of namespace "${namespace}": ${created}, ${outcome.existing} existing`);
   checkComplete(namespace, outcome);
+  checkNoGaps(`the streams of namespace "${namespace}" may be incomplete`, gaps);
 }
 
 async function openSource(

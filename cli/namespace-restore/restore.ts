@@ -25,10 +25,11 @@ import {
   describeAhead,
   type RestoredData,
   rewindConsumers,
+  STREAMS,
   warnOfUndeclared,
 } from '../volumes/consumers.ts';
 import { CLAIMS, find, ignoring } from '../volumes/objects.ts';
-import { awaitedSnapshot, findClaimData } from './claim-data.ts';
+import { awaitedSnapshot, findClaimData, missingData } from './claim-data.ts';
 import { isFinishedJob, manifestOf, withoutRefusedAddress } from './manifests.ts';
 import { type SavedNamespace, type SavedObject, WORKLOADS } from './saved-namespace.ts';
 
@@ -151,8 +152,14 @@ export class NamespaceRestore {
   }
 
   async #fill({ object }: SavedObject, awaited?: string): Promise<{ patch: object; note: string }> {
-    const data = await findClaimData(this.#session, this.#backup, object as VolumeClaim, awaited);
-    if (data.moment) await this.#setConsumersBack({ claim: object as VolumeClaim, moment: data.moment });
+    const claim = object as VolumeClaim;
+    let data = await findClaimData(this.#session, this.#backup, claim, awaited);
+    if (data.moment && !(await this.#setConsumersBack({ claim, moment: data.moment })))
+      data = missingData(
+        claim,
+        `a consumer that cannot go back would skip messages. Delete it, give it a NatsConsumer with "adopt: true", ` +
+          `or fill the claim ${data.note} with "troupe volume restore" and --keep-consumers`,
+      );
     if (!this.#isDryRun) await data.prepare?.();
     if (data.warning) this.#session.warn(`Warning: ${data.warning}`);
     if (!data.isMissing) return data;
@@ -160,20 +167,20 @@ export class NamespaceRestore {
     return { patch: data.patch, note: `stays Pending, because ${data.note}` };
   }
 
-  /** This precedes the claim's data, because a repeated run changes nothing for a claim that has it. */
-  async #setConsumersBack(data: RestoredData): Promise<void> {
+  /**
+   * This precedes the claim's data, because a repeated run changes nothing for a claim that has it. Resolves to false
+   * if a program's own consumer may stay ahead.
+   */
+  async #setConsumersBack(data: RestoredData): Promise<boolean> {
     const { object: failed } = [...this.#outcome.failed].find(({ plural }) => plural === CONSUMERS) ?? {};
     if (failed)
       throw new TroupeError('SETUP', `${labelOf(failed, failed.metadata.name)} must go back with it`);
-    const saved = this.#backup.objects.flatMap(({ plural, object }) => (plural === CONSUMERS ? object : []));
-    const ahead = await consumersAhead(
-      this.#session,
-      [data],
-      this.#isDryRun ? (saved as NatsConsumer[]) : [],
-    );
+    const planned = (kind: string) =>
+      this.#backup.objects.flatMap(({ plural, object }) => (this.#isDryRun && plural === kind ? object : []));
+    const ahead = await consumersAhead(this.#session, [data], planned(CONSUMERS) as NatsConsumer[]);
     for (const one of ahead) for (const line of describeAhead(one)) this.#session.warn(line);
-    await warnOfUndeclared(this.#session, data);
     if (!this.#isDryRun) await rewindConsumers(this.#session, ahead);
+    return !(await warnOfUndeclared(this.#session, data, planned(STREAMS)));
   }
 
   async #create(saved: SavedObject, manifest: KubeObject): Promise<void> {

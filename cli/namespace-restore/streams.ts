@@ -28,13 +28,15 @@ export interface StreamTarget {
   readonly context: Context;
   readonly signer: ClusterPlan['natsSigner'];
   readonly dryRun: boolean;
+  /** Gets a sentence about each stream that is restored without some of its messages. */
+  readonly onGap: (gap: string) => void;
 }
 
 /** Prints a line for each stream. Errors: `SETUP` if one that is missing cannot be restored. */
 export async function restoreStreams(
   session: Session,
   streams: readonly SavedStream[],
-  { context: { cluster, server, ...credentials }, signer, dryRun }: StreamTarget,
+  { context: { cluster, server, ...credentials }, signer, dryRun, onGap }: StreamTarget,
 ): Promise<void> {
   const { clock, io } = session;
   await using accounts = new BackupAccounts({ cluster, clock }, { url: server, credentials }, signer);
@@ -43,7 +45,7 @@ export async function restoreStreams(
     const attempt = async (): Promise<string> => {
       const kept = await reasonToKeep(accounts, stream);
       if (kept) return `exists: ${kept}`;
-      if (!dryRun) await restore(session, accounts, cluster, stream);
+      if (!dryRun) for (const gap of await restore(session, accounts, cluster, stream)) onGap(gap);
       return `restored${dryRun ? ' (dry run)' : ''}: ${streamSummary([stream]).replace(/^1 stream /, '')}`;
     };
     const retryIf = (error: unknown) => hasCode(error, 'SETUP');
@@ -67,15 +69,17 @@ async function reasonToKeep(accounts: BackupAccounts, stream: SavedStream): Prom
   return `it is kept, and ends at sequence ${live.state.last_seq}, and the backup's at ${stream.state.last_seq}`;
 }
 
-/** The actors do not go back to the backup, so the stream keeps the messages that they published during it. */
+/**
+ * The actors do not go back to the backup, so the stream keeps the messages that they published during it.
+ * Resolves to sentences about the messages that it lacks.
+ */
 async function restore(session: Session, accounts: BackupAccounts, cluster: string, stream: SavedStream) {
   const backup = { cluster, revision: 0, records: [], streams: [{ ...stream, later: undefined }] };
+  const gaps: string[] = [];
   const { streams = [] } = await withTransfer(session, 'restoring', (transfer) =>
-    restoreMissingStreams(accounts, backup, transfer),
+    restoreMissingStreams(accounts, backup, { ...transfer, onGap: (gap) => gaps.push(gap) }),
   );
-  if (streams.length === 0)
-    throw new TroupeError(
-      'SETUP',
-      `${describeStream(stream)} was not restored; --no-streams restores only the objects`,
-    );
+  if (streams.length > 0) return gaps;
+  const problem = gaps[0] ?? `${describeStream(stream)} was not restored`;
+  throw new TroupeError('SETUP', `${problem}; --no-streams restores only the objects`);
 }

@@ -9,6 +9,7 @@ import type { Snapshot } from '../../daemon/store/snapshot.ts';
 import { isConditionTrue } from '../../schemas/conditions.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { groupBy } from '../../schemas/group-by.ts';
+import { START } from '../../schemas/jetstream/positions.ts';
 import { sameJson } from '../../schemas/json.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { controllerOf } from '../../schemas/owner.ts';
@@ -110,9 +111,9 @@ export function consumerChanges(affected: readonly AffectedConsumer[]): string[]
   return affected.map(({ consumer, claim, position }) => {
     const name = nameOf(consumer.metadata);
     const volume = `the earlier volume of claim ${nameOf(claim.metadata)}`;
-    return position === undefined
-      ? `WARNING: consumer ${name} may be ahead of ${volume}, and skips the messages that only the later one has`
-      : `Consumer ${name} goes back with ${volume} to sequence ${position}.`;
+    if (position === undefined)
+      return `Consumer ${name} cannot go back with claim ${nameOf(claim.metadata)}, and may skip messages.`;
+    return `Consumer ${name} goes back with ${volume} to ${position === START ? 'its start' : `sequence ${position}`}.`;
   });
 }
 

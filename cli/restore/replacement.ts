@@ -27,6 +27,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { requireConsent } from '../confirm.ts';
 import { snapshotWarnings } from '../doctor/recovery-checks.ts';
 import type { Session } from '../session.ts';
+import { checkNoGaps } from '../up/backup-source.ts';
 import { holdLocalNode } from './local-node.ts';
 import {
   consumerChanges,
@@ -45,6 +46,8 @@ export interface ReplacementOptions {
   readonly source: string;
   /** The key that the backup was read with. */
   readonly key: EncryptionKey | undefined;
+  /** What the backup lacks of the data that is to be restored. */
+  readonly gaps: readonly string[];
   readonly replaceStreams?: boolean;
   readonly yes?: boolean;
 }
@@ -55,6 +58,7 @@ export class Replacement {
   readonly #options: ReplacementOptions;
   readonly #files: ReplacedStores;
   readonly #key: EncryptionKey | undefined;
+  readonly #gaps: string[];
   #backup: Backup;
   /** True if the user has agreed on the premise that the store is saved. */
   #isSavePromised = false;
@@ -67,6 +71,7 @@ export class Replacement {
     this.#target = target;
     this.#backup = backup;
     this.#options = options;
+    this.#gaps = [...options.gaps];
     this.#files = new ReplacedStores(target.directory);
     this.#key = target.storeKey ?? options.key;
   }
@@ -109,6 +114,7 @@ export class Replacement {
   restoreOptions(transfer: Transfer): RestoreOptions {
     return {
       ...transfer,
+      onGap: (gap) => this.#gaps.push(gap),
       keepsLiveStreams: !this.#options.replaceStreams,
       beforeReplace: (backup, wasInterrupted) => this.save(backup, wasInterrupted, transfer),
     };
@@ -159,23 +165,28 @@ export class Replacement {
     return affected.map((one) => ({ ...one, position: undefined }));
   }
 
-  /** Call when the restore has succeeded. */
+  /** Call when the store is replaced. Errors: `SETUP` if the restore has left something out. */
   async finish(): Promise<void> {
     const { clientFlags } = this.#target;
     const lines = [
       ...this.#wayBack(),
       ...volumeLosses(this.#volumes),
-      ...consumerChanges(this.#consumers),
+      ...consumerChanges(this.#consumers.filter(({ position }) => position !== undefined)),
       ...volumeAdvice(this.#volumes, clientFlags),
       ...(await this.#saveOwnVolumes()),
       ...snapshotWarnings(this.#backup, clientFlags).map(({ found, cure }) => `WARNING: ${found}; ${cure}`),
       ...missingImageAdvice(this.#backup, this.#saved?.backup, clientFlags),
     ];
     for (const line of lines) this.#session.warn(line);
-    if (!this.#saved) return;
-    await this.#files
-      .finish(this.#session.clock.now(), [this.#saved.path, resolve(this.#options.source)])
-      .catch(({ message }: Error) => this.#session.warn(`WARNING: cannot delete an old file: ${message}`));
+    if (this.#saved)
+      await this.#files
+        .finish(this.#session.clock.now(), [this.#saved.path, resolve(this.#options.source)])
+        .catch(({ message }: Error) => this.#session.warn(`WARNING: cannot delete an old file: ${message}`));
+    const ahead = this.#consumers.filter(({ position }) => position === undefined);
+    checkNoGaps('the restore is incomplete, although everything else is restored', [
+      ...this.#gaps,
+      ...consumerChanges(ahead),
+    ]);
   }
 
   async #saveOwnVolumes(): Promise<string[]> {

@@ -12,6 +12,7 @@ import { readRepositoryConfig } from '../../daemon/store/repository/config.ts';
 import { BackupRepository } from '../../daemon/store/repository/repository.ts';
 import { downloadBackup } from '../../daemon/store/repository/transfers.ts';
 import { streamSummary } from '../../daemon/store/saved-stream.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import { timestamp } from '../../schemas/time.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
@@ -24,17 +25,22 @@ export interface OpenBackup extends AsyncDisposable {
   /** What messages call it. */
   readonly name: string;
   readonly backup: Backup;
-  /** True if it lacks streams, consumers or messages that it should hold. */
-  readonly isIncomplete: boolean;
+  /** Sentences about the streams, consumers and messages that it should hold, and lacks. */
+  readonly gaps: readonly string[];
 }
 
-export function describeBackup({ name, backup, isIncomplete }: OpenBackup): string[] {
+export function describeBackup({ name, backup, gaps }: OpenBackup): string[] {
   const { cluster, records, revision, keys, streams = [] } = backup;
   const contents = `${records.length} records of cluster "${cluster}" from revision ${revision}`;
   return [
-    `${name} is ${isIncomplete ? 'incomplete' : 'valid'}: ${contents}${keys ? ', and its keys' : ''}`,
+    `${name} is ${gaps.length > 0 ? 'incomplete' : 'valid'}: ${contents}${keys ? ', and its keys' : ''}`,
     ...(streams.length > 0 ? [`It holds ${streamSummary(streams)}.`] : []),
   ];
+}
+
+/** Fails a command that has done the rest of its work, so that a script does not take it for whole. Errors: `SETUP`. */
+export function checkNoGaps(problem: string, gaps: readonly string[]): void {
+  if (gaps.length > 0) throw new TroupeError('SETUP', [`${problem}:`, ...new Set(gaps)].join('\n  '));
 }
 
 export interface SourceOptions {
@@ -70,7 +76,7 @@ export async function openBackup(
     );
     const gaps = backup.gaps ?? (isMarked ? ['the backup lacks streams or consumers'] : []);
     for (const gap of gaps) session.warn(INCOMPLETE + gap);
-    return { name, backup, isIncomplete: gaps.length > 0 };
+    return { name, backup, gaps };
   };
   if (repositoryConfig === undefined && SELECTOR.test(source) && !existsSync(source))
     throw new UsageError(

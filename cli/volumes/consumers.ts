@@ -10,7 +10,8 @@ import {
 import { jetStreamOf } from '../../messaging/jetstream.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { NatsConsumer, NatsStream } from '../../schemas/jetstream/kinds.ts';
-import { consumerOf, type Moment, positionKey, REWIND_TO } from '../../schemas/jetstream/positions.ts';
+import { consumerOf, type Moment, positionKey, REWIND_TO, START } from '../../schemas/jetstream/positions.ts';
+import type { KubeObject } from '../../schemas/object.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import type { Session } from '../session.ts';
@@ -68,14 +69,23 @@ export async function consumersAhead(
   return [...found.values()];
 }
 
-/** Names the consumers that cannot go back, because no object manages them. Resolves to true if there are any. */
-export async function warnOfUndeclared(session: Session, { claim, moment }: RestoredData): Promise<boolean> {
+/**
+ * Names the consumers that cannot go back, because no object manages them. Resolves to true if there may be any.
+ * `planned` are the streams that a dry run skips.
+ */
+export async function warnOfUndeclared(
+  session: Session,
+  { claim, moment }: RestoredData,
+  planned: readonly KubeObject[] = [],
+): Promise<boolean> {
   const { client, store = {} } = await session.connection();
   let hasAny = false;
-  for (const stream of (await client.list(STREAMS, { namespace: claim.metadata.namespace })).items) {
+  const { items } = await client.list(STREAMS, { namespace: claim.metadata.namespace });
+  for (const stream of new Map([...planned, ...items].map((one) => [pathOf(one), one])).values()) {
     const names = await undeclaredSince(jetStreamOf(store), stream as NatsStream, moment.at).catch(
       (error: Error) => {
         session.warn(`Warning: cannot list the consumers of NatsStream ${pathOf(stream)}: ${error.message}`);
+        hasAny = true;
         return [];
       },
     );
@@ -89,11 +99,15 @@ export async function warnOfUndeclared(session: Session, { claim, moment }: Rest
   return hasAny;
 }
 
-/** JetStream retains a consumer whose object is deleted, so the next object would continue ahead of the data. */
-export async function warnOfDeleted(session: Session, { claim, moment }: RestoredData): Promise<void> {
+/**
+ * JetStream retains a consumer whose object is deleted, so the next object would continue ahead of the data. Resolves
+ * to true if there may be such a consumer.
+ */
+export async function warnOfDeleted(session: Session, { claim, moment }: RestoredData): Promise<boolean> {
   const { store = {} } = await session.connection();
   const { namespace } = claim.metadata;
   const declared = (await consumersIn(session, namespace)).map(positionKey);
+  let hasAny = false;
   for (const key of Object.keys(moment.positions ?? {}).filter((one) => !declared.includes(one))) {
     const [stream_name = '', name = ''] = key.split('/');
     const object = {
@@ -103,12 +117,15 @@ export async function warnOfDeleted(session: Session, { claim, moment }: Restore
       spec: { stream_name, adopt: true },
     };
     const isAhead = await gapSince(jetStreamOf(store), object, moment).then(Boolean, () => true);
-    if (isAhead)
-      session.warn(
-        `Warning: consumer ${key} may be ahead of the data of claim ${pathOf(claim)}, and its NatsConsumer is ` +
-          'deleted. To set it back, run the command again after you have created that object',
-      );
+    if (!isAhead) continue;
+    session.warn(
+      `Warning: consumer ${key} may be ahead of the data of claim ${pathOf(claim)}, and its NatsConsumer is ` +
+        'deleted. To set it back, run the command again after you have created that object',
+    );
+    // One that went with its object may have been retired, and its successor starts as its policy says.
+    if (key in (await readPositions(jetStreamOf(store), [object]))) hasAny = true;
   }
+  return hasAny;
 }
 
 export function describeAhead(
@@ -144,7 +161,8 @@ export async function rewindConsumers(session: Session, ahead: readonly Consumer
     (await find(session, CONSUMERS, pathOf(object)))?.metadata.annotations?.[REWIND_TO];
   for (const { object, gap } of movable) {
     // An interrupted command may have asked for an earlier position.
-    if (Number(await requestOf(object)) <= gap.position) continue;
+    const asked = await requestOf(object);
+    if (asked === START || Number(asked) <= gap.position) continue;
     const annotations = { [REWIND_TO]: String(gap.position) };
     await client.patch(CONSUMERS, pathOf(object), { metadata: { annotations } });
   }

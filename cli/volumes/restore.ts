@@ -94,7 +94,7 @@ async function approve(
   for (const one of ahead) for (const line of describeAhead(one, keepConsumers)) session.warn(line);
   let maySkip = false;
   for (const data of keepConsumers ? [] : restoredData(restores)) {
-    await warnOfDeleted(session, data);
+    if (await warnOfDeleted(session, data)) maySkip = true;
     if (await warnOfUndeclared(session, data)) maySkip = true;
   }
   if (dryRun || restores.length === 0) return [];

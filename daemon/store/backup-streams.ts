@@ -26,15 +26,10 @@ const BUSY_ATTEMPTS = 300;
 /** Clients name temporary consumers with a NUID. They stay listed, by name only, while their server is down. */
 const GENERATED_NAME = /(^|_)[A-Za-z\d]{22}(_\d+)?$/;
 
-export interface BackupReport extends Transfer {
-  /** Gets a sentence about each thing that the backup should hold, and cannot. It may throw. Default: `warn`. */
-  readonly onGap?: (gap: string) => void;
-}
-
 /** Reports the streams that a backup cannot hold. */
 export async function streamsToSave(
   accounts: BackupAccounts,
-  { warn, onGap = warn }: BackupReport,
+  { warn, onGap = warn }: Transfer,
 ): Promise<ListedStream[]> {
   const listing = await accounts.list().catch((error: unknown) => {
     if (!isNatsError(error)) throw error;
@@ -53,7 +48,7 @@ export async function streamsToSave(
   return listing.streams.filter((stream) => !inMemory.includes(stream));
 }
 
-export interface StreamBackup extends BackupReport {
+export interface StreamBackup extends Transfer {
   readonly cluster: string;
   readonly accounts: BackupAccounts;
   readonly append: Append;

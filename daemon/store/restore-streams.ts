@@ -71,12 +71,12 @@ export interface RestoreOptions extends Transfer {
   readonly beforeReplace?: (backup: Backup, wasInterrupted: boolean) => Promise<Backup>;
 }
 
-/** The saved streams whose restore deletes no message. Warns of the others. */
+/** The saved streams whose restore deletes no message. Reports the others. */
 export function missingStreams(
   saved: readonly SavedStream[],
   live: readonly StoredStream[],
   offline: readonly Name[],
-  { warn }: Transfer,
+  { warn, onGap = warn }: Transfer,
 ): SavedStream[] {
   const kept = live.filter(
     (one) => !saved.some((stream) => isSame(stream, one) && replacesUnused(stream, one)),
@@ -87,7 +87,7 @@ export function missingStreams(
   return saved.filter((stream) => {
     if (existing.includes(stream)) return false;
     const overlap = overlapWith(stream, kept);
-    if (overlap) warn(cannotRestore(stream, overlap));
+    if (overlap) onGap(cannotRestore(stream, overlap));
     return !overlap;
   });
 }
@@ -200,7 +200,7 @@ async function restoreStream(
   const forbidsLater = stream.config.deny_delete === true && publications.mayDelete(stream);
   const config = forbidsLater ? { ...stream.config, deny_delete: false } : stream.config;
   const shortfall = await load(admin, { ...stream, config }, replicas, transfer);
-  if (shortfall) transfer.warn(`${describeStream(stream)} is incomplete: ${shortfall}`);
+  if (shortfall) (transfer.onGap ?? transfer.warn)(`${describeStream(stream)} is incomplete: ${shortfall}`);
   await publications.align(admin, stream, transfer);
   if (forbidsLater) await admin.update({ ...(await admin.info(stream.name)).config, deny_delete: true });
 }
@@ -243,7 +243,7 @@ export async function deleteIfUnused(
 
 /**
  * For servers that Troupe does not run. Resolves to the backup with the restored streams and the records that agree
- * with them, and warns of each other stream.
+ * with them, and reports each other stream.
  */
 export async function restoreMissingStreams(
   accounts: Accounts,
@@ -279,7 +279,7 @@ export async function restoreMissingStreams(
       await restoreStream(admin, stream, replicas, publications, transfer);
       restored.push(stream);
     } catch (cause) {
-      if (hasCode(cause, 'FORBIDDEN')) transfer.warn(cannotRestore(stream, cause));
+      if (hasCode(cause, 'FORBIDDEN')) (transfer.onGap ?? transfer.warn)(cannotRestore(stream, cause));
       else {
         const text = `${cannotRestore(stream, cause)}. The objects are unchanged; --no-streams restores only them`;
         throw new TroupeError('SETUP', text, { cause });

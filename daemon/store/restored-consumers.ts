@@ -8,6 +8,7 @@ import {
   parseMoment,
   positionKey,
   REWIND_TO,
+  START,
 } from '../../schemas/jetstream/positions.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
@@ -20,8 +21,8 @@ import type { Snapshot } from './snapshot.ts';
 export interface AffectedConsumer {
   readonly consumer: NatsConsumer;
   readonly claim: VolumeClaim;
-  /** Undefined if neither the volume nor the consumer's spec has one. */
-  readonly position: number | undefined;
+  /** `START` if neither the volume nor the consumer's spec has one, and undefined if it cannot go back. */
+  readonly position: number | typeof START | undefined;
 }
 
 export function affectedConsumers(
@@ -39,11 +40,13 @@ export function affectedConsumers(
       const { positions } = parseMoment(volume?.metadata.annotations?.[LAST_MOMENT]) ?? {};
       return consumers
         .filter(({ metadata }) => metadata.namespace === claim.metadata.namespace)
-        .map((consumer) => ({
-          consumer,
-          claim,
-          position: positions?.[positionKey(consumer)] ?? firstPosition(consumer),
-        }));
+        .map(
+          (consumer): AffectedConsumer => ({
+            consumer,
+            claim,
+            position: positions?.[positionKey(consumer)] ?? firstPosition(consumer) ?? START,
+          }),
+        );
     });
 }
 
@@ -53,11 +56,12 @@ export function withRewinds(backup: Backup, affected: readonly AffectedConsumer[
     const record = stored.key.startsWith('natsconsumers.') ? recordOf(stored) : undefined;
     if (!record) return stored;
     const { metadata } = record.object;
-    const positions = affected.flatMap(({ consumer, position }) =>
-      consumer.metadata.uid === metadata.uid ? (position ?? []) : [],
-    );
+    const positions = affected
+      .filter(({ consumer, position }) => consumer.metadata.uid === metadata.uid && position !== undefined)
+      .map(({ position }) => position);
     if (positions.length === 0) return stored;
-    const annotations = { ...metadata.annotations, [REWIND_TO]: String(Math.min(...positions)) };
+    const earliest = positions.includes(START) ? START : Math.min(...positions.map(Number));
+    const annotations = { ...metadata.annotations, [REWIND_TO]: String(earliest) };
     const object = { ...record.object, metadata: { ...metadata, annotations } };
     return { ...stored, value: encodeRecord({ ...record, object }) };
   });

@@ -56,6 +56,8 @@ export interface Transfer {
   readonly signal?: AbortSignal;
   readonly step?: Pick<Step, 'update'>;
   readonly warn: (warning: string) => void;
+  /** Gets a sentence about each thing that the result should hold, and cannot. It may throw. Default: `warn`. */
+  readonly onGap?: (gap: string) => void;
 }
 
 /** Reports progress, and ends the transfer when its signal is aborted. */

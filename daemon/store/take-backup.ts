@@ -14,15 +14,15 @@ import { BackupCommits } from './backup-commits.ts';
 import { type Backup, type FramedContents, writeBackup, writeFramedBackup } from './backup-file.ts';
 import type { BackupKeys } from './backup-keys.ts';
 import { leavingRoom } from './backup-room.ts';
-import { type BackupReport, saveStreams, streamsToSave } from './backup-streams.ts';
+import { saveStreams, streamsToSave } from './backup-streams.ts';
 import { usableCheckpoint } from './checkpoint.ts';
 import { withConnection } from './maintenance.ts';
 import { savedObjects } from './saved-objects.ts';
-import { nameList, streamList } from './saved-stream.ts';
+import { nameList, streamList, type Transfer } from './saved-stream.ts';
 import { type Snapshot, takeSnapshot } from './snapshot.ts';
 import { takeVerifiedSnapshot } from './verified-snapshot.ts';
 
-export interface BackupOptions extends BackupReport {
+export interface BackupOptions extends Transfer {
   readonly cluster: string;
   readonly servers: Pick<NatsServer, 'url' | 'credentials'>;
   readonly withStreams: boolean;

@@ -5,6 +5,8 @@ import type { NatsConsumer } from './kinds.ts';
 
 /** The annotation that sets a NatsConsumer back to a position. Its host removes it afterwards. */
 export const REWIND_TO = 'troupe.dev/rewind-to';
+/** The value of {@link REWIND_TO} for the position at which the consumer began, which its host then looks up. */
+export const START = 'start';
 /** The annotation of a replaced volume that has its last {@link Moment} as JSON. */
 export const LAST_MOMENT = 'troupe.dev/last-moment';
 

@@ -1,7 +1,9 @@
 // What a cluster without backup flags saves, what it says about the rest, and a backup that cannot save a stream.
 import * as fs from 'node:fs';
 import { join } from 'node:path';
+import { readKeyFile } from '../../daemon/nats-server/encryption.ts';
 import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
+import { readBackup, writeBackup } from '../../daemon/store/backup-file.ts';
 import { natsObject, stateOf } from '../support/jetstream-objects.ts';
 import { type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 
@@ -88,4 +90,34 @@ test('the objects are saved with the key of the store, and doctor names the stre
   const { stdout } = await run('doctor', '--cluster', 'spec');
   expect(stdout).toMatch(new RegExp(`^ok +backups .*the latest is ${file}`, 'm'));
   expect(stdout).toMatch(/^WARNING +stream backups .*in no scheduled backup: "orders"/m);
+}, 200_000);
+
+test('a restore that lacks a stream restores the rest, names it and fails', async () => {
+  const [whole, partial] = [join(root, 'whole.backup'), join(root, 'partial.backup')];
+  expect(await run('backup', whole)).toMatchObject({ code: 0 });
+  const gaps = ['the backup lacks stream "lost"'];
+  await writeBackup(partial, { ...(await readBackup(whole, readKeyFile(key))), streams: [], gaps });
+  await cluster.client.patch('natsstreams', 'orders', { spec: { deletionPolicy: 'Delete' } });
+  expect(await cluster.troupe('delete', 'natsstream', 'orders')).toMatchObject({ code: 0 });
+  await cluster.client.create(natsObject('Stream', 'later', { subjects: ['orders.>'] }));
+  await until(
+    'the stream is ready',
+    async () => stateOf(await cluster.client.get('natsstreams', 'later')) === 'Ready' || undefined,
+  );
+  expect(await run('stop')).toMatchObject({ code: 0 });
+
+  for (const [file, missing] of [
+    [whole, /^error: the restore is incomplete.*"orders".* overlap those of stream "later"/ms],
+    [partial, /^error: the restore is incomplete.*lacks stream "lost"/ms],
+  ] as const) {
+    const { code, stdout, stderr } = await run('restore', file, '--yes');
+    expect([code, stdout, stderr]).toEqual([
+      1,
+      expect.stringMatching(/^restored \d+ records/),
+      expect.stringMatching(missing),
+    ]);
+    expect(stderr).toContain('To undo this restore');
+  }
+  expect(await run('restore', partial, '--dry-run')).toMatchObject({ code: 1 });
+  expect(await run('restore', partial, '--yes', '--no-streams')).toMatchObject({ code: 0 });
 }, 200_000);

@@ -1,6 +1,6 @@
 // The effects of the JetStream kinds: making a stream or consumer match its object, and deleting it.
 
-import { describeLoss, gapAfter } from '../../../messaging/consumer-positions.ts';
+import { describeLoss, gapAfter, gapSince } from '../../../messaging/consumer-positions.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { type Account, type JetStream, jetStreamOf, withMostReplicas } from '../../../messaging/jetstream.ts';
 import {
@@ -19,9 +19,9 @@ import {
   NOTHING_ACKNOWLEDGED,
 } from '../../../schemas/jetstream/conditions.ts';
 import type { Config } from '../../../schemas/jetstream/config.ts';
-import type { JetStreamObject } from '../../../schemas/jetstream/kinds.ts';
+import type { JetStreamObject, NatsConsumer } from '../../../schemas/jetstream/kinds.ts';
 import { ownerIn, withOwner, withoutOwner } from '../../../schemas/jetstream/ownership.ts';
-import { REWIND_TO } from '../../../schemas/jetstream/positions.ts';
+import { REWIND_TO, START } from '../../../schemas/jetstream/positions.ts';
 import { checkReach, type Reach, sourcesOf } from '../../../schemas/jetstream/reach.ts';
 import type { EffectScope } from '../../machines/index.ts';
 import {
@@ -217,8 +217,12 @@ class Session {
     const { stream } = this.target;
     const asked = object.metadata.annotations?.[REWIND_TO];
     if (asked === undefined) return live;
-    if (!/^\d{1,15}$/.test(asked)) throw new NotReady('Refused', `${REWIND_TO} must be a stream sequence`);
-    const gap = await gapAfter(this.jetStream, { account: this.account!, stream }, live, Number(asked));
+    if (asked !== START && !/^\d{1,15}$/.test(asked))
+      throw new NotReady('Refused', `${REWIND_TO} must be a stream sequence`);
+    const gap =
+      asked === START
+        ? await gapSince(this.jetStream, object as NatsConsumer, { at: this.scope.world.clock.now() })
+        : await gapAfter(this.jetStream, { account: this.account!, stream }, live, Number(asked));
     let info = live;
     if (gap?.canRewind) {
       info = await this.moveTo(gap.position, live.config);

@@ -6,6 +6,7 @@ import { volumeChanges } from '../../../daemon/store/restored-volumes.ts';
 import { savedObjects } from '../../../daemon/store/saved-objects.ts';
 import { MemorySnapshots } from '../../../drivers/storage/memory-snapshots.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
+import { MemoryJetStream } from '../../../messaging/memory/jetstream.ts';
 import { LAST_MOMENT, REWIND_TO } from '../../../schemas/jetstream/positions.ts';
 import { originOf } from '../../../schemas/volume/snapshot-tags.ts';
 import { Shop } from '../../support/shop-namespace.ts';
@@ -15,6 +16,7 @@ jest.setTimeout(300_000);
 afterEach(() => jest.restoreAllMocks());
 
 const BOOKER = { stream: 'ORDERS', consumer: 'booker' };
+const OWN = { stream: 'ORDERS', consumer: 'own' };
 const ROLL_BACK = `volume restore ${CLAIM} --snapshot six`;
 const ENFORCE = { 'pod-security.kubernetes.io/enforce': 'baseline' };
 const declared = (kind: string, name: string, spec: object) => ({
@@ -39,6 +41,17 @@ class Orders extends Shop {
     await this.work(10);
     await this.backUp();
     return this;
+  }
+
+  /** A program creates it, and reads the whole stream. */
+  async addOwnConsumer(): Promise<void> {
+    const body = { stream_name: 'ORDERS', config: { durable_name: 'own' } };
+    await this.manage({ ...OWN, verb: 'DURABLE.CREATE', body });
+    await this.work(16, OWN);
+  }
+
+  manage(request: any): Promise<unknown> {
+    return this.clock.until(jetStreamOf(this.of('worker').store).manage({ account: 'Cluster', ...request }));
   }
 
   async publish(count: number): Promise<void> {
@@ -113,18 +126,24 @@ test('a rollback names the consumers that are ahead and asks, and so does the wa
   expect(await shop.work()).toEqual([17, 18]);
 });
 
-test('a whole restore starts a consumer again if the earlier volume has no positions', async () => {
-  const shop = await new Orders().start();
-  const { volumeName } = (await shop.get('pvc', CLAIM)).spec;
-  const backup = shop.backup;
-  await shop.command(`${ROLL_BACK} --yes`);
-  await shop.patch('persistentvolumes', volumeName, { metadata: { annotations: { [LAST_MOMENT]: null } } });
-  await shop.advanceSeconds(15);
-  await shop.backUp();
-  expect(affectedConsumers(shop.backup, backup, volumeChanges(shop.backup, backup))).toMatchObject([
-    { position: 0 },
-  ]);
-});
+test.each([{}, { deliver_policy: 'new' }])(
+  'a whole restore starts a consumer with %j again if the earlier volume has no positions',
+  async (spec) => {
+    const shop = await new Orders().start(spec);
+    const { volumeName } = (await shop.get('pvc', CLAIM)).spec;
+    const backup = shop.backup;
+    await shop.command(`${ROLL_BACK} --yes --keep-consumers`);
+    await shop.patch('persistentvolumes', volumeName, { metadata: { annotations: { [LAST_MOMENT]: null } } });
+    await shop.advanceSeconds(15);
+    await shop.backUp();
+    const affected = affectedConsumers(shop.backup, backup, volumeChanges(shop.backup, backup));
+    const { annotations } = savedObjects(withRewinds(backup, affected), 'natsconsumers')[0]!.metadata;
+    await shop.patch('natsconsumers', 'shop/booker', { metadata: { annotations } });
+    await shop.advanceSeconds(15);
+    expect(await shop.work()).toEqual(from(1));
+    expect((await shop.get('natsconsumers', 'booker')).metadata.annotations?.[REWIND_TO]).toBeUndefined();
+  },
+);
 
 test('--keep-consumers names them, and leaves them where they are', async () => {
   const shop = await new Orders().start();
@@ -135,12 +154,7 @@ test('--keep-consumers names them, and leaves them where they are', async () => 
 
 test("--yes restores nothing while a program's own consumer would skip messages", async () => {
   const shop = await new Orders().start();
-  const own = { stream: 'ORDERS', consumer: 'own' };
-  const body = { stream_name: 'ORDERS', config: { durable_name: 'own' } };
-  await shop.clock.until(
-    jetStreamOf(shop.of('worker').store).manage({ ...own, account: 'Cluster', verb: 'DURABLE.CREATE', body }),
-  );
-  await shop.work(16, own);
+  await shop.addOwnConsumer();
   const volume = async () => (await shop.get('pvc', CLAIM)).spec.volumeName;
   const before = await volume();
   expect(await shop.command(`${ROLL_BACK} --yes`)).toEqual({
@@ -153,15 +167,73 @@ test("--yes restores nothing while a program's own consumer would skip messages"
   await shop.apply(declared('NatsConsumer', 'own', { stream_name: 'ORDERS', adopt: true }));
   await shop.advanceSeconds(15);
   expect(await shop.command(`${ROLL_BACK} --yes`)).toMatchObject({ code: 0 });
-  expect([await shop.work(), await shop.work(100, own)]).toEqual([from(7), from(1)]);
+  expect([await shop.work(), await shop.work(100, OWN)]).toEqual([from(7), from(1)]);
 });
 
-test('a deleted namespace comes back with its labels, and the consumers that have lost their objects are named', async () => {
+test('--yes restores nothing if the consumers of a stream cannot be listed', async () => {
+  const shop = await new Orders().start();
+  const { manage } = MemoryJetStream.prototype;
+  jest.spyOn(MemoryJetStream.prototype, 'manage').mockImplementation(function (
+    this: MemoryJetStream,
+    request,
+  ) {
+    return request.verb === 'LIST' ? Promise.reject(new Error('no answer')) : manage.call(this, request);
+  });
+  expect(await shop.command(`${ROLL_BACK} --yes`)).toEqual({
+    code: 1,
+    text: expect.stringMatching(/cannot list the consumers.*no answer.*nothing was restored/s),
+  });
+  expect(await shop.command(`${ROLL_BACK} --yes --keep-consumers`)).toMatchObject({ code: 0 });
+});
+
+test.each([
+  [
+    'delete the consumer',
+    (shop: Orders) => shop.manage({ ...OWN, verb: 'DELETE' }).then(() => shop.command()),
+  ],
+  ['keep it', (shop: Orders) => shop.command(`${ROLL_BACK} --yes --keep-consumers`)],
+])("in the restore of a namespace, a claim waits for a program's own consumer: %s", async (_way, goOn) => {
+  const shop = await new Orders().start();
+  await shop.addOwnConsumer();
+  await shop.deleteShop();
+  const mounted = shop.mounts();
+  for (const line of ['restore nightly --dry-run', 'restore nightly', 'restore nightly'])
+    expect(await shop.command(line)).toEqual({
+      code: 1,
+      text: expect.stringMatching(/consumer ORDERS\/own may be ahead.*stays Pending.*--keep-consumers/s),
+    });
+  expect([...mounted]).toEqual([]);
+  expect(await goOn(shop)).toMatchObject({ code: 0 });
+  await shop.advanceSeconds(30);
+  expect([[...mounted], await shop.work()]).toEqual([['six'], from(7)]);
+});
+
+test('the restore of a namespace fails if the backup may lack one of its streams', async () => {
+  const shop = await (await new Orders().start()).deleteShop();
+  Object.assign(shop.backup, { gaps: ['the backup lacks stream "ORDERS"'] });
+  expect(await shop.command()).toEqual({
+    code: 1,
+    text: expect.stringMatching(/created.*namespace "shop" may be incomplete.*lacks stream "ORDERS"/s),
+  });
+  expect(await shop.command('restore nightly --no-streams')).toMatchObject({ code: 0 });
+});
+
+test('--yes restores nothing while a consumer that has lost its object would skip messages', async () => {
   const shop = await (await new Orders().start()).deleteShop();
   expect(await shop.command(`${ROLL_BACK} --yes`)).toEqual({
-    code: 0,
-    text: expect.stringMatching(/consumer ORDERS\/booker may be ahead.*run the command again/),
+    code: 1,
+    text: expect.stringMatching(/consumer ORDERS\/booker may be ahead.*nothing was restored/s),
   });
+  await shop.apply({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } });
+  await shop.apply(declared('NatsStream', 'orders', { name: 'ORDERS', subjects: ['orders'] }));
+  await shop.apply(declared('NatsConsumer', 'booker', { stream_name: 'ORDERS' }));
+  expect(await shop.command(`${ROLL_BACK} --yes`)).toMatchObject({ code: 0 });
+  expect(await shop.work()).toEqual(from(7));
+});
+
+test('a deleted namespace comes back with its labels if its consumers went with their objects', async () => {
+  const shop = await (await new Orders().start({ deletionPolicy: 'Delete' })).deleteShop();
+  expect(await shop.command(`${ROLL_BACK} --yes`)).toMatchObject({ code: 0 });
   expect((await shop.read('namespaces', 'shop')).metadata.labels).toMatchObject(ENFORCE);
 });
 
