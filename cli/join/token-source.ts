@@ -21,7 +21,7 @@ export async function readJoinToken(
   flags: TokenFlags,
   io: Io,
   command: string,
-  cluster: string | undefined,
+  cluster?: string,
 ): Promise<JoinToken> {
   const token = parseJoinToken(await tokenText(flags, io, command), command === 'up');
   if (cluster !== undefined && cluster !== token.cluster)
