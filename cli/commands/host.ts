@@ -16,7 +16,7 @@ import { jsonTrace } from '../../messaging/system/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
 import { declareApi, parseApiListen, parseTlsSans } from '../gateway/flag.ts';
-import { declareJoin, type JoinFlags, runJoinCommand } from '../join/command.ts';
+import { declareJoin, type JoinFlags } from '../join/flags.ts';
 import { contextFileOf, inheritedFlags, joinIfNeeded } from '../join/foreground.ts';
 import { hasJoinToken } from '../join/token-source.ts';
 import { declareAudit, parseAuditFlags } from '../up/audit-flags.ts';
@@ -49,7 +49,10 @@ export const command: CommandDefinition<HostFlags> = {
     ),
   run: async (session, [action], flags) => {
     const { io, clock, globals } = session;
-    if (action !== undefined) return runJoinCommand(session, 'host', action, flags);
+    if (action !== undefined) {
+      const { runJoinCommand } = await import('../join/command.ts');
+      return runJoinCommand(session, 'host', action, flags);
+    }
     if (!(await untilReleased(io.signal))) return 0;
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
     const stateDirectory = flags.directory ?? defaultStateDirectory(cluster, io.env);

@@ -13,8 +13,8 @@ import { untilReleased } from '../../daemon/supervision/standby.ts';
 import { answerWatchdog } from '../../daemon/supervision/watchdog.ts';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import type { CommandDefinition } from '../command.ts';
-import { declareJoin, type JoinFlags, parseRuntime, runJoinCommand } from '../join/command.ts';
 import { givenNodeConnection } from '../join/connection.ts';
+import { declareJoin, type JoinFlags, parseRuntime } from '../join/flags.ts';
 import { contextFileOf, joinIfNeeded } from '../join/foreground.ts';
 import { hasJoinToken } from '../join/token-source.ts';
 import { declareNodeSettings, parseNodeFlags } from '../up/node-flags.ts';
@@ -37,7 +37,10 @@ export const command: CommandDefinition<NodeFlags> = {
     ),
   run: async (session, [action], flags) => {
     const { io, clock, globals, version } = session;
-    if (action !== undefined) return runJoinCommand(session, 'node', action, flags);
+    if (action !== undefined) {
+      const { runJoinCommand } = await import('../join/command.ts');
+      return runJoinCommand(session, 'node', action, flags);
+    }
     if (!(await untilReleased(io.signal))) return 0;
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
     const directory = flags.directory ?? defaultStateDirectory(cluster, io.env);

@@ -1,13 +1,12 @@
-// The flags and output of `troupe node join` and `troupe host join`.
+// Runs `troupe node join` and `troupe host join`.
 
 import { existsSync } from 'node:fs';
-import type { Command } from 'commander';
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { computerName } from '../../daemon/node/computer-name.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
 import { committedPlan } from '../../daemon/state/plan-trial.ts';
-import { type PlanSettings, statePaths } from '../../daemon/state/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import { tracingSettings } from '../../daemon/tracing/settings.ts';
 import { UsageError } from '../errors.ts';
 import { forgetTlsSans } from '../gateway/forget-names.ts';
@@ -15,27 +14,10 @@ import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
 import { TAINTS_UNCHANGED } from '../up/node-flags.ts';
 import { droppedLine, flagName, inheritedLine, mergeFlags, type SavedFlags } from '../up/remembered-flags.ts';
-import { checkRuntime, parseSettings, type SettingFlags } from '../up/settings.ts';
+import { checkRuntime, parseSettings } from '../up/settings.ts';
 import { givenNodeConnection } from './connection.ts';
-import { hasJoinToken, readJoinToken, type TokenFlags } from './token-source.ts';
-
-export interface JoinFlags extends TokenFlags, SettingFlags {
-  readonly name?: string;
-  readonly directory?: string;
-  readonly wait?: string;
-}
-
-export function declareJoin(on: Command, role: JoinRole): Command {
-  on.argument('[action]', `join: add this machine to an existing cluster as a ${role}`)
-    .option('--token-file <path>', 'file with the join token, or - for standard input')
-    .option(
-      '--token <text>',
-      'join token (TROUPE_TOKEN), or - for standard input; arguments are visible to other users',
-    )
-    .option('--wait <duration>', 'join: maximum time to wait for readiness', '60s');
-  if (role === 'host') return on;
-  return on.option('--runtime <name>', 'containerd (default), or simulated: no real containers, no root');
-}
+import { type JoinFlags, parseRuntime } from './flags.ts';
+import { hasJoinToken, readJoinToken } from './token-source.ts';
 
 export async function runJoinCommand(
   session: Session,
@@ -102,12 +84,6 @@ export async function runJoinCommand(
   }
   session.print(`It runs in the background; troupe stop --directory ${shellWord(directory)} stops it.`);
   return 0;
-}
-
-export function parseRuntime({ runtime = 'containerd' }: JoinFlags, role: JoinRole): PlanSettings['runtime'] {
-  if (role === 'host') return 'simulated';
-  if (runtime === 'containerd' || runtime === 'simulated') return runtime;
-  throw new UsageError(`invalid --runtime "${runtime}": use containerd or simulated`, role);
 }
 
 function defaultName(role: JoinRole): string {
