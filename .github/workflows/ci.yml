@@ -104,6 +104,9 @@ jobs:
           tar --extract --file "$name.tar.gz" --directory /opt
           echo "NATS_SERVER=/opt/$name/nats-server" >> "$GITHUB_ENV"
       - run: ${{ matrix.command }}
+        env:
+          # Neither Debian nor conda-forge has the Java client of NATS.
+          JNATS: none
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
