@@ -4,6 +4,7 @@ import {
   EMULATED_MS,
   type EmulatedMachine,
   GUEST_ADDRESS,
+  NODE_PROCESS,
   startEmulatedMachine,
 } from '../support/emulated-machine.ts';
 
@@ -12,6 +13,7 @@ jest.setTimeout(EMULATED_MS);
 const UNIT = '/etc/systemd/system/troupe.service';
 const FIRST = '--directory /var/lib/first';
 const FLAGS = '--runtime simulated --wait 10m';
+const PROGRAMS = ['nats-server', NODE_PROCESS, NODE_PROCESS, NODE_PROCESS].sort();
 const UNIT_STATE = 'systemctl is-enabled troupe; systemctl is-active troupe';
 
 let machine: EmulatedMachine;
@@ -34,8 +36,8 @@ async function expectHealthyMembers() {
 
 async function programsOfUnit() {
   const programs = await machine.run(`cd /sys/fs/cgroup/system.slice/troupe.service
-    for pid in $(cat cgroup.procs); do cat /proc/$pid/comm; done | sort`);
-  return programs.split('\n');
+    for pid in $(cat cgroup.procs); do cat /proc/$pid/comm; done`);
+  return programs.split('\n').sort();
 }
 
 beforeAll(async () => {
@@ -56,7 +58,7 @@ test('a unit that Troupe did not install is kept, and the token is not used', as
 test('the printed command starts a member whose processes all belong to one unit', async () => {
   expect(await machine.run(join)).toContain('cluster "dev" is up');
   expect(await machine.run(UNIT_STATE)).toBe('enabled\nactive');
-  expect(await programsOfUnit()).toEqual(['nats-server', 'node', 'node', 'node']);
+  expect(await programsOfUnit()).toEqual(PROGRAMS);
 });
 
 test('after a power cut, the member starts by itself', async () => {
@@ -85,8 +87,8 @@ test("the printed command makes a node a member inside the user's own unit", asy
   await machine.run(join);
   await expectHealthyMembers();
   expect(await unit()).toBe(before);
-  expect(await programsOfUnit()).toEqual(['nats-server', 'node', 'node', 'node']);
+  expect(await programsOfUnit()).toEqual(PROGRAMS);
   await machine.run('systemctl restart troupe; troupe up --detach --wait 10m');
   await expectHealthyMembers();
-  expect(await programsOfUnit()).toEqual(['nats-server', 'node', 'node', 'node']);
+  expect(await programsOfUnit()).toEqual(PROGRAMS);
 });

@@ -1,7 +1,12 @@
 // A node as current distributions run it: under systemd, with cgroup v2 and containerd 2. The tests depend on their
 // order.
 import { EmulatedCluster, scriptPod } from '../support/emulated-cluster.ts';
-import { EMULATED_MS, type EmulatedMachine, startEmulatedMachine } from '../support/emulated-machine.ts';
+import {
+  EMULATED_MS,
+  type EmulatedMachine,
+  NODE_PROCESS,
+  startEmulatedMachine,
+} from '../support/emulated-machine.ts';
 import { metric } from '../support/telemetry.ts';
 
 jest.setTimeout(EMULATED_MS);
@@ -104,11 +109,15 @@ test('after a reboot, the unit starts the pods with their volumes', async () => 
 test("the OOM killer prefers every pod to the node's processes", async () => {
   const scores = await machine.run(`cd /sys/fs/cgroup/system.slice/troupe.service
     for pid in $(cat cgroup.procs); do echo $(cat /proc/$pid/oom_score_adj /proc/$pid/comm); done`);
-  const node = `-999 ${process.execPath.split('/').at(-1)}`;
+  const node = `-999 ${NODE_PROCESS}`;
   const shim = '-998 containerd-shim';
-  const found = scores.split('\n').filter((line) => /node$|containerd|nats/.test(line));
+  const found = scores
+    .split('\n')
+    .filter((line) => line.endsWith(NODE_PROCESS) || /containerd|nats/.test(line));
   // The supervisor, the host, the agent and the DNS process run on Node.js.
-  expect(found.sort()).toEqual([shim, shim, '-999 containerd', '-999 nats-server', node, node, node, node]);
+  expect(found.sort()).toEqual(
+    [shim, shim, '-999 containerd', '-999 nats-server', node, node, node, node].sort(),
+  );
 });
 
 test('restarting the unit and reloading systemd keep containers and their limits', async () => {

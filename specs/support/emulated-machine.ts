@@ -2,6 +2,7 @@
 // machine through a serial port and forwarded ports.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { mkdtemp, readFile, realpath, rm } from 'node:fs/promises';
 import { connect } from 'node:net';
 import path from 'node:path';
@@ -14,6 +15,8 @@ export const EMULATED_MS = 60 * 60_000;
 export const GUEST_ADDRESS = '10.0.2.15';
 export const GUEST_MIRROR = 'http://10.0.2.100:5000';
 export const API_PORT = 6443;
+/** The name of a process of this Node.js, which differs between versions. */
+export const NODE_PROCESS = readFileSync('/proc/self/comm', 'utf8').trim();
 
 export interface EmulatedMachine {
   /** Is `/run/shared` in a machine of the default system. */
