@@ -6,9 +6,7 @@ import { idOfKey } from '../../messaging/identity.ts';
 import { type Consumers, jetStreamOf } from '../../messaging/jetstream.ts';
 import { exponential, retry } from '../../messaging/retry.ts';
 import { isUnanswered } from '../../messaging/start-up.ts';
-import { subjectsOf } from '../../messaging/subjects.ts';
-import { definitionKind, HOSTED } from '../../schemas/custom/definition.ts';
-import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import { groupOf } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { registerCustomKinds } from '../cluster/definitions/registration.ts';
@@ -25,15 +23,15 @@ import {
   type DurableKind,
   Host,
   type HostOptions,
-  KERNEL_LIMITS,
   type OpenBuckets,
   openBuckets,
 } from '../resources/index.ts';
-import { Router, WAKE } from '../runtime/index.ts';
+import { WAKE } from '../runtime/index.ts';
 import { serveRepublishing, withSubscriptionsIn } from './hosting/pod-streams.ts';
 import { connectService, type ServiceOptions } from './hosting/service-connection.ts';
 import { withPacedLeases, withSharedLeases } from './hosting/shared-leases.ts';
 import { allFinished, drain, handOver, whileHosting } from './kind-lifecycle.ts';
+import { publishChecked } from './publish-kinds.ts';
 
 export type KindHostOptions = Pick<
   HostOptions,
@@ -95,18 +93,14 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
     prepare: registerCustomKinds,
   };
   const consumers = () => service?.consumers ?? jetStreamOf(world.store);
-  const subscribers = definitions.filter(({ subscribes }) => subscribes);
   try {
     await ownView?.start();
     const opened = (service ?? options).opened ?? withSharedLeases(await openBuckets(shared));
     const source = { world, cluster, view, bucket: opened.buckets.objects };
-    // No kind is published or started unless all can continue their stored actors.
-    const crds: KubeObject[] = [];
     const replica = { definitions, hotReload: options.hotReload };
-    for (const one of definitions) crds.push(await checkRelease(one, source, replica));
-    await allFinished(subscribers.map((one) => checkSubscriptions(consumers(), source, one)));
+    const check = () => checkKinds(replica, source, consumers);
     // Older replicas of every kind learn of this release before any of its actors sends them a new event.
-    await allFinished(crds.map((crd) => publish(crd, shared, opened.settings.shards)));
+    await publishChecked(check, shared, opened.settings.shards);
     const paced = withPacedLeases(opened, world.clock);
     const start = async (definition: DurableKind) => {
       const own = {
@@ -129,6 +123,19 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
     throw error;
   }
   return { hosts: [...hosts], stop, crash };
+}
+
+/** Resolves to the definitions to publish. No kind is published or started unless all can continue their actors. */
+async function checkKinds(
+  replica: Pick<KindHostOptions, 'hotReload'> & { readonly definitions: readonly DurableKind[] },
+  source: Parameters<typeof checkRelease>[1],
+  consumers: () => Consumers,
+): Promise<KubeObject[]> {
+  const crds: KubeObject[] = [];
+  for (const one of replica.definitions) crds.push(await checkRelease(one, source, replica));
+  const subscribers = replica.definitions.filter(({ subscribes }) => subscribes);
+  await allFinished(subscribers.map((one) => checkSubscriptions(consumers(), source, one)));
+  return crds;
 }
 
 function startStreams(
@@ -188,7 +195,8 @@ function publishInEachEpoch(host: Host, definition: DurableKind): void {
     maxAttempts: 20,
     retryIf: isUnanswered,
   };
-  const publishAgain = async () => publish(await checkRelease(definition, host), host, limits.shards);
+  const check = async () => [await checkRelease(definition, host)];
+  const publishAgain = () => publishChecked(check, host, limits.shards);
   const unsubscribe = view.onEpoch(() => {
     retry(policy, stopped, publishAgain).catch((error: unknown) => {
       const fields = { kind: definition.kind.kind, message: String(error) };
@@ -196,29 +204,4 @@ function publishInEachEpoch(host: Host, definition: DurableKind): void {
     });
   });
   stopped.addEventListener('abort', unsubscribe);
-}
-
-/** Stores the kind as a CustomResourceDefinition, from which every host and gateway serves it. */
-async function publish(
-  body: KubeObject,
-  { world, cluster, mail }: Pick<HostOptions, 'world' | 'cluster'> & Pick<KindHostOptions, 'mail'>,
-  shards: number,
-): Promise<void> {
-  const limits = { ...KERNEL_LIMITS, shards };
-  const router = new Router({
-    ...world,
-    mail,
-    subjects: subjectsOf(cluster),
-    limits,
-    newId: () => world.random.uuid(),
-  });
-  const id = { plural: definitionKind.plural, namespace: '', name: body.metadata.name };
-  try {
-    await router.ask(id, { type: 'object.apply', body }, { from: 'host' });
-  } catch (cause) {
-    const causes = hasCode(cause, 'INVALID') ? cause.details.causes : [];
-    if (!causes?.some(({ field }) => field === `metadata.annotations[${HOSTED}]`)) throw cause;
-    const text = `the CustomResourceDefinition ${id.name} exists and does not come from defineKind`;
-    throw new TroupeError('CONFLICT', `${text}: delete it, or choose another group or plural`, { cause });
-  }
 }

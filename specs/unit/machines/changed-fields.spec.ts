@@ -1,7 +1,9 @@
 // Deploys that add, remove, rename or retype the fields of a state or a context.
 import { defineHandlers, defineKind, renameStates, upgradeState, withRetry } from 'troupe/actors';
 import { assign, createMachine, forwardTo } from 'xstate';
+import { startKindHosts } from '../../../actors/user-kinds/kind-hosts.ts';
 import { CHECKED_RELEASE } from '../../../schemas/custom/definition.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 import { startKinds } from '../../support/user-kinds.ts';
 
 type Change = (data: any) => unknown;
@@ -273,6 +275,30 @@ describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
     await expect(add({ total: 0 })).rejects.toThrow('running replicas can still store it');
     await deploy({ total: 0 });
   });
+});
+
+test.each([
+  [{ total: 0 }, { cents: 0 }],
+  [{ cents: 0 }, { total: 0 }],
+])('%j is refused if %j has started while it waited for a host', async (waiting, other) => {
+  const define = (state: object): any => SORTS.handlers.define(state, []);
+  const { world, run, serve, service } = await startKinds(define({ cents: 0 }));
+  await run(service.stop());
+  const own = world.of('s2');
+  let hasHost = false;
+  const mail: any = {
+    request: (...args: Parameters<typeof own.bus.request>) =>
+      hasHost ? own.bus.request(...args) : Promise.reject(new TroupeError('UNAVAILABLE', 'no responders')),
+  };
+  const options = { world: own, cluster: 'spec', name: 's2', definitions: [define(waiting)], mail };
+  const result = startKindHosts(options).then(
+    () => 'started',
+    ({ message }) => message,
+  );
+  await world.clock.advance(2_000);
+  await serve('s3', [define(other)]);
+  hasHost = true;
+  expect(await run(result)).toContain('running replicas can still store it');
 });
 
 test('a field that holds the whole input of a machine has no declared type', () => {
