@@ -23,10 +23,15 @@ export function streamFaults(node: BadDayNode): void {
     };
     const url = `${cluster.server}/api/v1/namespaces/default/pods/talker/log?follow=true`;
     const followers = Array.from({ length: 220 }, () => {
-      const follower = { bytes: 0, isOpen: true, request: request(url, options).end() };
+      const follower = { bytes: 0, isOpen: true, problem: '', request: request(url, options).end() };
       follower.request
-        .on('response', (response) => response.on('data', ({ length }) => (follower.bytes += length)))
-        .on('error', () => {})
+        .on('response', (response) =>
+          response.on('data', (chunk) => {
+            follower.bytes += chunk.length;
+            if (response.statusCode !== 200) follower.problem += chunk;
+          }),
+        )
+        .on('error', ({ message }) => (follower.problem += message))
         .on('close', () => (follower.isOpen = false));
       return follower;
     });
@@ -35,7 +40,8 @@ export function streamFaults(node: BadDayNode): void {
       const hasAll = () => followers.every(({ bytes, isOpen }) => !isOpen || bytes >= 400_005);
       await until('the collectors have read the logs', () => hasAll() || undefined, 60_000);
       expect(await run('logs', 'talker', '--tail=1')).toBe('last\n');
-      expect(followers.filter(({ bytes, isOpen }) => isOpen && bytes === 400_005).length).toBe(220);
+      const failed = followers.filter(({ bytes, isOpen }) => !isOpen || bytes !== 400_005);
+      expect(failed.map(({ request: _, ...outcome }) => outcome)).toEqual([]);
     } finally {
       for (const follower of followers) follower.request.destroy();
       await node.deletePods('talker');
