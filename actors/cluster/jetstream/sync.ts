@@ -201,8 +201,9 @@ class Session {
   }
 
   private checkForLoss(info: Info | undefined): void {
-    // Without a leader, a replica that is behind can answer.
-    if (!this.applied || (info?.cluster && !info.cluster.leader)) return;
+    // Without a leader, a replica that is behind can answer. One of a consumer that is starting omits `cluster`.
+    const needsLeader = info?.cluster ?? (info && this.target.consumer && this.jetStream.hasElections);
+    if (!this.applied || (needsLeader && !info?.cluster?.leader)) return;
     const loss = this.position && lossSince(this.position, info, this.target.consumer !== undefined);
     // While it stays missing, the first message has the sequence that it had reached.
     const isKnown = !info && this.loss && this.position?.sequence === 0;

@@ -1,6 +1,7 @@
 // NatsStream, NatsConsumer and NatsBucket in memory. specs/system/jetstream-objects.spec.ts runs them on nats-server.
 import { lossSince, positionOf } from '../../../actors/cluster/jetstream/loss.ts';
 import { targetOf } from '../../../actors/cluster/jetstream/targets.ts';
+import { MemoryJetStream } from '../../../messaging/memory/jetstream.ts';
 import { natsObject, stateOf } from '../../support/jetstream-objects.ts';
 import { clusterPerSpec, deployment, eventMessages } from '../../support/policy-cluster.ts';
 import { metric as sample } from '../../support/telemetry.ts';
@@ -90,6 +91,32 @@ test.each([
     expect(await conditionsAfter('1s')).toEqual(['Ready=True']);
   },
 );
+
+test.each([
+  ['a replica that is starting', undefined, ['Ready=True']],
+  ['a replica without a leader', {}, ['Ready=True']],
+  ['its leader', { leader: 'n1' }, ['Ready=False', 'DataLost=True']],
+])('a consumer is reported as lost only by its leader: %s', async (_, from, conditions) => {
+  const { cluster } = spec;
+  let reading: object = { cluster: { leader: 'n1' }, delivered: { consumer_seq: 3, stream_seq: 3 } };
+  const { manage } = MemoryJetStream.prototype;
+  using _spy = jest.spyOn(MemoryJetStream.prototype, 'manage').mockImplementation(async function (
+    this: any,
+    request,
+  ) {
+    this.hasElections = true;
+    return { ...(await manage.call(this, request)), ...(request.consumer && reading) };
+  });
+  await cluster.apply(natsObject('Stream', 'orders', { subjects: ['orders.>'] }));
+  await cluster.apply(natsObject('Consumer', 'worker', { stream_name: 'orders' }));
+  await cluster.advance('11s');
+  const sound = reading;
+  reading = { cluster: from, delivered: { consumer_seq: 0, stream_seq: 0 } };
+  await cluster.advance('11s');
+  reading = sound;
+  const { status } = await after('11s', 'natsconsumer', 'worker');
+  expect(status.conditions.map((one: any) => `${one.type}=${one.status}`)).toEqual(conditions);
+});
 
 test.each([
   ['new messages', { messages: 9, first_seq: 1, first_ts: '2026-01-01T00:00:00Z', last_seq: 9 }, undefined],
