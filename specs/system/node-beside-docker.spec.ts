@@ -1,7 +1,6 @@
 // A node on a machine with a real dockerd, which sets the policy of FORWARD to DROP. A network namespace is a host outside.
 
 import { copyFileSync, cpSync } from 'node:fs';
-import { findServer } from '../../messaging/nats-server/binary.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import {
   DOCKER_TIMEOUT_MS,
@@ -9,6 +8,7 @@ import {
   MIRROR_FLAGS,
   startDockerMachine,
 } from '../support/docker/index.ts';
+import { newerServer } from '../support/newer-server.ts';
 import { busybox } from '../support/real-cluster.ts';
 
 const CLIENT = 'troupe --context-file state/context.json';
@@ -39,7 +39,7 @@ beforeAll(async () => {
   cpSync('/usr/lib/cni', `${machine.directory}/cni`, { recursive: true });
   for (const [name, path] of Object.entries({
     busybox: '/bin/busybox',
-    'nats-server': findServer(process.env),
+    'nats-server': newerServer.NATS_SERVER,
   }))
     copyFileSync(path, `${machine.directory}/bin/${name}`);
   await machine.run('ln -s "$PWD/cni" /usr/lib/cni');
