@@ -14,6 +14,7 @@ const PLACES = [
   [/\/loop\/\.gone-/, 'removed image'],
   [/\/loop\/pvc-/, 'image'],
   [/\/staged\/pvc-/, 'staged'],
+  [/\/claims\/pvc-/, 'name of the claim'],
   [/\/claims\/[^/]+\/./, 'claims'],
   [/\/claims\/[^/]+$/, 'folder'],
   [/\/storage\/pvc-/, 'note'],

@@ -28,7 +28,7 @@ const SETUP_STEPS = [
 ];
 const TEARDOWN_STEPS = [
   ...['umount claims', 'rmdir claims', 'rmdir folder', 'umount staged', 'rmdir staged', 'write over note'],
-  ...['volume.detach', 'rm note', 'rename removed image', 'rm removed image'],
+  ...['volume.detach', 'rm note', 'rename removed image', 'rm removed image', 'rm name of the claim'],
 ];
 
 let world: VolumeLab;
@@ -309,7 +309,7 @@ test('keeps the data and leaks nothing when the agent is killed after each setup
   expect(await readdir(images)).toEqual([]);
   expect(await killedSteps()).toEqual([...SETUP_STEPS, ...TEARDOWN_STEPS]);
   await until('nothing is mounted', async () => (await world.mountsAndLoops()).length === 0 || undefined);
-  const paths = ['volumes/staged', 'volumes/claims', 'agent/storage'];
+  const paths = ['volumes/staged', 'volumes/claims', 'agent/storage', 'persistent/claims'];
   const left = await Promise.all(paths.map((location) => readdir(path.join(world.node, location))));
   expect(left.flat()).toEqual([]);
 }, 240_000);
