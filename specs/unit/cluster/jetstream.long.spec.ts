@@ -100,7 +100,7 @@ test.each([
   const { cluster } = spec;
   let reading: object = { cluster: { leader: 'n1' }, delivered: { consumer_seq: 3, stream_seq: 3 } };
   const { manage } = MemoryJetStream.prototype;
-  using _spy = jest.spyOn(MemoryJetStream.prototype, 'manage').mockImplementation(async function (
+  const spy = jest.spyOn(MemoryJetStream.prototype, 'manage').mockImplementation(async function (
     this: any,
     request,
   ) {
@@ -115,6 +115,7 @@ test.each([
   await cluster.advance('11s');
   reading = sound;
   const { status } = await after('11s', 'natsconsumer', 'worker');
+  spy.mockRestore();
   expect(status.conditions.map((one: any) => `${one.type}=${one.status}`)).toEqual(conditions);
 });
 
