@@ -84,7 +84,8 @@ test('replicas spread across nodes pass the node-loss scenario', async () => {
 test('the other faults of machines and packets are injected and healed, even when they overlap', async () => {
   const types = MACHINE_FAULTS.filter((type) => !/^(node-kill|message-loss|connection-)/.test(type));
   const fields: Record<string, object> = {
-    'container-kill': { at: '0s' },
+    // Its only target could be the pod that pod-kill removes first.
+    'container-kill': { at: '0s', count: 'all' },
     'pod-kill': { at: '0s' },
     'pod-pause': { at: '0s', count: 'all' },
     'network-delay': { at: '0s', target: { kind: 'Node' }, count: 'all', delay: '10ms' },
