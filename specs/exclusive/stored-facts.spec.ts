@@ -27,6 +27,9 @@ async function stored(client: Client, marker = 'end'): Promise<string[]> {
     .map(nameOf);
 }
 
+const clientOf = ({ world: { bus, clock, random } }: HistoryServer) =>
+  new Client({ bus, clock, random, cluster: 'dev' });
+
 describe.each([
   ['nats', process.env],
   ['newer nats', newerServer],
@@ -73,7 +76,7 @@ describe.each([
       const world = await server.connect();
       const host = await startHost({ world, cluster: 'dev', name: 'h1', factRetention: {} });
       server.cleanups.push(host.crash);
-      const client = new Client({ ...server.world, cluster: 'dev' });
+      const client = clientOf(server);
       await stored(client, 'a');
       const live = client.facts('configmaps');
       const before = (await jetStream('INFO')).state.last_seq;
@@ -110,7 +113,7 @@ describe.each([
       throw new TroupeError('TIMEOUT', 'lost');
     };
     server.cleanups.push((await startHost({ world, cluster: 'dev', name: 'h1', factRetention: {} })).stop);
-    const client = new Client({ ...server.world, cluster: 'dev' });
+    const client = clientOf(server);
     for (const name of ['a', 'b']) await client.create(configMapOf(name, ''));
     expect(await stored(client)).toEqual(['a created', 'b created']);
   });
