@@ -132,7 +132,7 @@ test('a network volume is unmounted while its server hangs, and keeps its data',
   await storage.unstage(volume);
   expect(await mountsBelow(`${root}/volumes`)).toEqual([`${root}/volumes`, volumes.absolute('memory')]);
   await resume();
-  expect(await blocked).toEqual(['kept']);
+  expect(await blocked).toEqual(['kept', 'troupe-a']);
 });
 
 test('an emptyDir is measured and deleted while a share inside it hangs', async () => {
@@ -144,5 +144,5 @@ test('an emptyDir is measured and deleted while a share inside it hangs', async 
   expect(await volumes.usageBytes('pods/a/data')).toBeGreaterThan(100_000);
   await volumes.remove('pods/a');
   await resume();
-  expect([await volumes.list('pods'), await readdir(share.path)]).toEqual([[], ['kept']]);
+  expect([await volumes.list('pods'), await readdir(share.path)]).toEqual([[], ['kept', 'troupe-a']]);
 });

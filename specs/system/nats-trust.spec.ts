@@ -25,6 +25,7 @@ import { acceptStream } from '../../messaging/stream/handshake.ts';
 import { openStream } from '../../messaging/stream/index.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
+import { RELEASE } from '../../schemas/version.ts';
 import { Arrivals, clock, codeOf, text, untilStatus } from '../conformance/worlds.ts';
 import { servesCertificate } from '../support/served-certificate.ts';
 import { CLUSTER, startTrustedServer, type TrustedServer } from '../support/trusted-server.ts';
@@ -316,6 +317,7 @@ test('a connection whose credential expires reconnects with the renewed credenti
     cluster: CLUSTER,
     shards: 64,
     networks: { podNetwork: '10.244.0.0/16', serviceNetwork: '10.96.0.0/16' },
+    troupe: RELEASE,
   });
 }, 60_000);
 
