@@ -346,8 +346,10 @@ describe("with the Prometheus chart's role and jobs", () => {
     await becomes(`container_last_seen{${MAIN}}`);
     await using peer = createServer((socket) => socket.resume().write(Buffer.alloc(2 * MIB)));
     await once(peer.listen(0, address), 'listening');
+    // The cache is that of shared memory, because the kernel can drop a file's at any time.
     await inPod(`busybox dd if=/dev/zero bs=1M count=4 | busybox nc ${address} ${(peer.address() as AddressInfo).port} > /dev/null
-      busybox dd if=/dev/zero of=/data/file bs=1M count=8 conv=fsync
+      busybox dd if=/dev/zero of=/data/file bs=1M count=8 oflag=direct conv=fsync
+      busybox dd if=/dev/zero of=/dev/shm/cached bs=1M count=8
       busybox dd if=/data/file of=/dev/null bs=1M count=3 iflag=direct
       i=0; while [ $i -lt 100000 ]; do i=$((i + 1)); done`);
     await becomes(`container_last_seen{${MAIN}} > ${Date.now() / 1_000 + 1}`);
