@@ -283,9 +283,8 @@ test('waiting requests are bounded in number, bytes and time', async () => {
   const askAll = (count: number, data: Uint8Array) =>
     Promise.all(numbers(count).map(async () => order.push(await ask('orders.get', data))));
   // A ready pod that does not subscribe would make the host leave after that time.
-  await spec.client
-    .resource('deployments')
-    .patch('orders', { spec: { template: { spec: { nodeSelector: { no: 'node' } } } } });
+  for (const { metadata } of (await spec.client.list('nodes')).items)
+    await spec.client.patch('nodes', metadata.name, { spec: { unschedulable: true } });
   await askAll(260, new Uint8Array());
   expect(order.splice(0)).toEqual([...Array(4).fill('429'), ...Array(256).fill('504')]);
   await askAll(20, new Uint8Array(1_000_000));
