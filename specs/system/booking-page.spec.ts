@@ -101,6 +101,10 @@ test.each([0, 1])(
       await page.getByText('Hold').click();
       await shows('held');
       await Promise.all(callers.map(({ booking }) => booking.send({ type: 'hold', cents: 1_200 })));
+      // A stream that reconnects starts with the current snapshot.
+      await untilTrue('the streams show the holds', () =>
+        callers.every(({ states }) => states.includes('held')),
+      );
 
       let open = () => {};
       withheld = 0;
@@ -117,6 +121,10 @@ test.each([0, 1])(
       await untilTrue('the provider has every charge', () => ids.every((id) => charges.has(id)));
       const held = expiring.booking.send({ type: 'hold', cents: 1_200, holdMs: 1_000 });
       await untilTrue('every event is committed', () => withheld >= CALLERS + 2);
+      await untilTrue(
+        'the streams show every event',
+        () => expiring.states.includes('held') && callers.every(({ states }) => states.includes('charging')),
+      );
       replicas[victim]!.child.kill('SIGKILL');
       await page.getByText('Connecting').waitFor();
       chosen = 1 - victim;
