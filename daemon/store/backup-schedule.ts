@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { lchown, mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { inDocker } from '../../drivers/network/in-docker.ts';
-import type { Clock } from '../../messaging/ports.ts';
+import type { Clock, Timer } from '../../messaging/ports.ts';
 import { undecidedStreams } from '../../migrations/state-directory/backup-streams.ts';
 import {
   type BackupExpiry,
@@ -26,6 +26,7 @@ import { readRepositoryConfig } from './repository/config.ts';
 /** The longest wait before the first backup, between looks at the clock, and before a retry. */
 const MAX_PAUSE_MS = 60_000;
 const BACKUP_TIMEOUT_MS = 12 * 3_600_000;
+const EXIT_MS = 2_000;
 const MAX_OUTPUT_BYTES = 16 * 2 ** 20;
 const PROGRESS_LINE = /^.* … \d+ s\n/gm;
 /** The part of a name after its prefix: the time in UTC, and the suffix of a file that is still being written. */
@@ -259,11 +260,14 @@ export function contentFlags({ keys, streams }: BackupSchedule): string[] {
   return [...(keys ? ['--keys'] : []), ...(streams ? [] : ['--no-streams'])];
 }
 
-/** Runs `troupe backup` as a process, because it holds all records in memory and blocks to compress them. */
+/**
+ * Runs `troupe backup` as a process, because it holds all records in memory and blocks to compress them. After an
+ * abort it settles only once that has exited, so that nothing writes to a directory that is being erased.
+ */
 export function backUpInChildProcess(
   paths: StateDirectory,
   flags: readonly string[],
-  { signal }: Pick<ScheduleOptions, 'signal'>,
+  { clock, signal }: Pick<ScheduleOptions, 'clock' | 'signal'>,
 ): ScheduleOptions['backUp'] {
   // The context file alone selects the cluster.
   const env = { ...process.env, TROUPE_SERVER: undefined, TROUPE_CLUSTER: undefined };
@@ -271,11 +275,21 @@ export function backUpInChildProcess(
     new Promise((resolve, reject) => {
       const args = [programPath(), 'backup', file, '--directory', paths.directory, ...flags];
       if (expiry) args.push('--expiry', JSON.stringify(expiry));
-      execFile(
+      signal.throwIfAborted();
+      let deadline: Timer | undefined;
+      const stop = () => {
+        child.kill();
+        deadline = clock.after(EXIT_MS, () => child.kill('SIGKILL'));
+      };
+      signal.addEventListener('abort', stop);
+      const child = execFile(
         process.execPath,
         args,
-        { env, signal, timeout: BACKUP_TIMEOUT_MS, maxBuffer: MAX_OUTPUT_BYTES },
+        { env, timeout: BACKUP_TIMEOUT_MS, maxBuffer: MAX_OUTPUT_BYTES },
         (error, _stdout, stderr) => {
+          signal.removeEventListener('abort', stop);
+          deadline?.cancel();
+          if (signal.aborted) return reject(signal.reason);
           const output = stderr.replace(PROGRESS_LINE, '').trim();
           if (error) return reject(new Error(output.replace(/^error: /m, '') || error.message));
           resolve(output.split('\n').filter(Boolean));

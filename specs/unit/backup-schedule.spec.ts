@@ -20,6 +20,7 @@ import {
 } from '../../daemon/store/backup-schedule.ts';
 import { saveStreams, streamsToSave } from '../../daemon/store/backup-streams.ts';
 import { clusterKey } from '../../daemon/store/object-stream.ts';
+import { ManualClock } from '../../messaging/memory/index.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import type { BackupExpiry } from '../../schemas/backup-expiry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -122,9 +123,29 @@ test.each(['during', 'after'])(
 test('the failure of a child process is its message, without the prefix of the command line', async () => {
   const fail = (...args: any[]) => args.at(-1)(new Error('exit code 1'), '', 'error: no space left\n');
   const spy = jest.spyOn(childProcess, 'execFile').mockImplementation(fail);
-  const result = backUpInChildProcess(paths, [], new AbortController())('file');
+  const result = backUpInChildProcess(paths, [], {
+    clock: new ManualClock(),
+    signal: new AbortController().signal,
+  })('file');
   spy.mockRestore();
   await expect(result).rejects.toThrow(/^no space left$/);
+});
+
+test('a stopped backup ends only when its process has, which is killed if it goes on', async () => {
+  const { execFile } = childProcess;
+  let child!: childProcess.ChildProcess;
+  const stubborn = (...args: any[]) =>
+    (child = execFile('sh', ['-c', 'trap "" TERM; echo; exec sleep 20'], args.at(-2), args.at(-1)));
+  const spy = jest.spyOn(childProcess, 'execFile').mockImplementation(stubborn as never);
+  const [clock, stop] = [new ManualClock(), new AbortController()];
+  const result = backUpInChildProcess(paths, [], { clock, signal: stop.signal })('file').catch(
+    () => child.signalCode,
+  );
+  spy.mockRestore();
+  await once(child.stdout!, 'data');
+  stop.abort();
+  await clock.advance(2_000);
+  expect(await result).toBe('SIGKILL');
 });
 
 test('a backup that is being uploaded outlasts the retention', async () => {
