@@ -144,9 +144,10 @@ test('the cluster stays reachable when its container joins another network, and 
 
 test('an upgrade keeps the flags and the data of hostPath volumes, even if the container was removed', async () => {
   appendFileSync(`${machine.directory}/package/dist/bin/main.js`, '\n// upgraded\n');
-  expect(await user.run(`${UP} --mount .:/other --docker-arg=--memory=4g 2>&1`)).toContain(
-    'container: this version of Troupe, --mount, --docker-arg. Run "troupe stop" first',
+  await expect(user.run(`${UP} --mount .:/other --docker-arg=--memory=4g`)).rejects.toThrow(
+    'no flag was changed, because a new container is needed for --mount, --docker-arg',
   );
+  expect(await user.run(`${UP} 2>&1`)).toContain('a new container is needed for this version of Troupe');
   const output = await user.run(`troupe stop; docker rm ${name}; ${UP} 2>&1`);
   expect(output).toContain('using remembered flags: --publish, --mount, --docker-arg');
   await user.run(`docker exec ${name} grep -q upgraded /usr/local/bin/troupe`);

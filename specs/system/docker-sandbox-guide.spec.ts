@@ -49,13 +49,16 @@ test('the limits hold', async () => {
 });
 
 test('files outlast a reboot of the node', async () => {
+  expect(await user.run('cat log')).toBe('listening on port 8080');
   await user.run('docker start $(docker kill $(docker ps --quiet))');
   expect(JSON.parse(await user.eventually(request('ada', 'cat answer.txt'))).stdout).toBe('42\n');
 });
 
 test('the service ends on SIGTERM', async () => {
   await user.run('kill $(cat pid)');
-  expect(await user.eventually('! kill -0 $(cat pid) && cat log')).toBe('listening on port 8080');
+  // The service has warned of the reboot.
+  const others = `! kill -0 $(cat pid) && grep -v '"level":"warn"' log`;
+  expect(await user.eventually(others)).toBe('listening on port 8080');
 });
 
 test('on several machines, tenants run on different nodes, and return to their files', async () => {
