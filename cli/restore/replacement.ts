@@ -40,6 +40,7 @@ import {
 import { lostStreamWarnings } from './lost-streams.ts';
 import { missingImageAdvice } from './missing-images.ts';
 import type { RestoreTarget } from './target.ts';
+import { undeclaredAhead } from './undeclared-consumers.ts';
 
 export interface ReplacementOptions {
   /** The argument that names the backup. */
@@ -104,9 +105,9 @@ export class Replacement {
   }
 
   #replaced(): string {
-    const { cluster, streams = [] } = this.#backup;
-    const more =
-      this.#options.replaceStreams && streams.length > 0 ? `, and its streams ${streamList(streams)}` : '';
+    const { cluster } = this.#backup;
+    const streams = this.#replacedStreams();
+    const more = streams.length > 0 ? `, and its streams ${streamList(streams)}` : '';
     return `all objects of the ${this.#target.isRunning ? 'running ' : ''}cluster "${cluster}"${more}`;
   }
 
@@ -150,6 +151,7 @@ export class Replacement {
     const guarded = hasReadOnlyRepositories(current) ? withReadOnlyRepositories(backup) : backup;
     this.#backup = withTwoWritersOf(current, guarded, this.#session.clock.now());
     this.#consumers = this.#affectedConsumers(current, backup, this.#volumes);
+    this.#gaps.push(...(await this.#undeclaredAhead(current)));
     const restored = withRewinds(
       withNewerVolumes(this.#backup, current, this.#session.clock.now()),
       this.#consumers,
@@ -163,6 +165,15 @@ export class Replacement {
     refuseRewinds(affected, volumes, this.#target.clientFlags);
     // What remains are claims that had no volume in the backup.
     return affected.map((one) => ({ ...one, position: undefined }));
+  }
+
+  #undeclaredAhead(current: Snapshot): Promise<string[]> {
+    const restore = { current, backup: this.#backup, replaced: this.#replacedStreams() };
+    return undeclaredAhead(restore, this.#target, this.#session.clock);
+  }
+
+  #replacedStreams(): readonly StreamName[] {
+    return (this.#options.replaceStreams && this.#backup.streams) || [];
   }
 
   /** Call when the store is replaced. Errors: `SETUP` if the restore has left something out. */
@@ -213,6 +224,7 @@ export class Replacement {
       ...objectLosses(current, this.#backup),
       ...volumeLosses(volumes),
       ...consumerChanges(this.#affectedConsumers(current, this.#backup, volumes)),
+      ...(await this.#undeclaredAhead(current)),
       this.#isSavePromised
         ? `The current store is first saved in ${this.#files.folder}.`
         : 'The current store is incomplete, and cannot be saved.',
@@ -220,8 +232,8 @@ export class Replacement {
   }
 
   async #takeBackup(transfer: Transfer): Promise<ReplacedStore> {
-    const { cluster, streams = [] } = this.#backup;
-    const replaced = this.#options.replaceStreams ? streams : [];
+    const { cluster } = this.#backup;
+    const replaced = this.#replacedStreams();
     const path = await this.#files.newPath(transfer.clock.now());
     const live: StreamName[] = [];
     const options = {

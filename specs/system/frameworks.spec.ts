@@ -284,7 +284,9 @@ describe('Next.js', () => {
 
   test('build connects to no store, and start runs one replica that drains', async () => {
     const address = `127.0.0.1:${await freePort('127.0.0.1')}`;
-    await using nats = await userNats(`jetstream { store_dir: store, sync_interval: always }\nhttp: "${address}"`);
+    await using nats = await userNats(
+      `jetstream { store_dir: store, sync_interval: always }\nhttp: "${address}"`,
+    );
     const monitor = `http://${address}/varz`;
     const connections = async () =>
       ((await (await fetch(monitor)).json()) as Record<string, number>).total_connections;

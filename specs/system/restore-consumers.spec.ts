@@ -35,9 +35,9 @@ async function connect(): Promise<void> {
   apps = await accountClient(join(cluster.directory, 'nats'), [server]);
 }
 
-async function must(line: string): Promise<string> {
+async function must(line: string, expected = 0): Promise<string> {
   const { code, stdout, stderr } = await troupe([...line.split(' '), '--directory', cluster.directory]);
-  expect(code === 0 ? '' : `${line}: ${stdout}${stderr}`).toBe('');
+  expect(code === expected ? '' : `${line}: ${stdout}${stderr}`).toBe('');
   return stdout + stderr;
 }
 
@@ -45,10 +45,10 @@ const getJson = async (what: string) =>
   JSON.parse((await cluster.troupe(...`get ${what} -o json`.split(' '))).stdout);
 
 /** Resolves to the command's output when the restarted cluster has set the consumers back. */
-async function restoreWhole(file: string): Promise<string> {
+async function restoreWhole(file: string, code = 0): Promise<string> {
   await apps[Symbol.asyncDispose]();
   await must('stop');
-  const output = await must(`restore ${file} --yes`);
+  const output = await must(`restore ${file} --yes`, code);
   expect(await cluster.up()).toMatchObject({ code: 0 });
   await connect();
   const isDone = async () => !JSON.stringify(await getJson('natsconsumers')).includes(`"${REWIND_TO}"`);
@@ -168,4 +168,27 @@ test('a whole restore sets the consumers back with an earlier volume, and so doe
   expect((await getJson('natsconsumers plain')).status.conditions).toMatchObject([
     { type: 'Ready', status: 'True' },
   ]);
+});
+
+test("a whole restore fails if it leaves a program's consumer ahead of an earlier volume", async () => {
+  const former = await volumeOtherThan();
+  const file = join(root, 'own.backup');
+  for (const name of ['ahead', 'unused'])
+    await apps.consumers.add('idle', { durable_name: name, ack_policy: 'explicit' });
+  await must(`backup ${file}`);
+  const other = (await getJson('pv')).items.find(({ metadata }: any) => metadata.name !== former);
+  await must(`volume restore data --volume ${other.metadata.name} --keep-consumers --yes`);
+  await volumeOtherThan(former);
+  await apps.publish('idle', 'a');
+  expect(await apps.take('idle', 'ahead')).toBe('a');
+
+  const output = await restoreWhole(file, 1);
+  const said = /Consumer idle\/ahead may be ahead of .* claim default\/data\. .* start time of (\S+)/;
+  expect(output).toMatch(said);
+  expect(output).not.toContain('unused');
+  expect(await volumeOtherThan()).toBe(former);
+  const start = { deliver_policy: 'by_start_time', opt_start_time: said.exec(output)![1] };
+  await apps.consumers.delete('idle', 'ahead');
+  await apps.consumers.add('idle', { durable_name: 'ahead', ack_policy: 'explicit', ...start });
+  expect(await apps.take('idle', 'ahead')).toBe('a');
 });
