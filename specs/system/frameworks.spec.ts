@@ -16,7 +16,7 @@ import {
   sectionOf,
 } from '../support/frameworks.ts';
 import { INSTALL_TIMEOUT_MS, type InstalledPackage } from '../support/installed-package.ts';
-import { userNats } from '../support/user-nats.ts';
+import { JETSTREAM, userNats } from '../support/user-nats.ts';
 
 const STRICT = { strict: true, skipLibCheck: true, target: 'es2023', module: 'nodenext', types: ['node'] };
 const DECORATORS = { experimentalDecorators: true, emitDecoratorMetadata: true, isolatedModules: true };
@@ -34,7 +34,7 @@ const GENERATED: Record<string, Record<string, string>> = {
   },
 };
 /** The warnings about the spec's own nats-server, and the summary of the compiler. */
-const HARMLESS = /on one server only|Found 0 errors/;
+const HARMLESS = /on one server only|set sync_interval: always|Found 0 errors/;
 
 let installed: InstalledPackage;
 
@@ -284,9 +284,7 @@ describe('Next.js', () => {
 
   test('build connects to no store, and start runs one replica that drains', async () => {
     const address = `127.0.0.1:${await freePort('127.0.0.1')}`;
-    await using nats = await userNats(
-      `jetstream { store_dir: store, sync_interval: always }\nhttp: "${address}"`,
-    );
+    await using nats = await userNats(`${JETSTREAM}\nhttp: "${address}"`);
     const monitor = `http://${address}/varz`;
     const connections = async () =>
       ((await (await fetch(monitor)).json()) as Record<string, number>).total_connections;
