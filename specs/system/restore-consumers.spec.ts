@@ -187,7 +187,7 @@ test("a whole restore fails if it leaves a program's consumer ahead of an earlie
   expect(output).toMatch(said);
   expect(output).not.toContain('unused');
   expect(await volumeOtherThan()).toBe(former);
-  const start = { deliver_policy: 'by_start_time', opt_start_time: said.exec(output)![1] };
+  const start = { deliver_policy: 'by_start_time', opt_start_time: said.exec(output)![1] } as const;
   await apps.consumers.delete('idle', 'ahead');
   await apps.consumers.add('idle', { durable_name: 'ahead', ack_policy: 'explicit', ...start });
   expect(await apps.take('idle', 'ahead')).toBe('a');
