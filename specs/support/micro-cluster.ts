@@ -177,7 +177,11 @@ export async function microCluster() {
   const subscriptions = () => hosts.map(({ seen }) => seen.subscriptions);
   return {
     ...{ nats, hosts, client, caller, pods, apply, scalingActive, subscriptions },
-    deploy: (name: string, subscribe = `${name}.>, $SRV.>`) => apply(...microManifests(name, subscribe)),
+    /** Waits for the rollout, because an autoscaler that came before it would start the pod of a trial. */
+    async deploy(name: string, subscribe = `${name}.>, $SRV.>`) {
+      await apply(...microManifests(name, subscribe));
+      await client.resource('deployments').ref(name).rollout.untilComplete();
+    },
     replicas: async (name: string) => (await client.resource('deployments').get(name)).spec!.replicas,
     joined: (count: number) =>
       until(
