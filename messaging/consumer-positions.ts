@@ -9,6 +9,7 @@ import {
   type Positions,
   positionKey,
 } from '../schemas/jetstream/positions.ts';
+import { timestamp } from '../schemas/time.ts';
 import { keyOf } from './identity.ts';
 import type { Account, JetStream, ManageRequest } from './jetstream.ts';
 import { type MessageInfo, storedMessageOf } from './nats/stored-message.ts';
@@ -20,10 +21,16 @@ const CLOCK_SKEW_MS = 2_000;
 /** A longer list of deleted sequences may not fit in a response. */
 const MAX_LISTED_DELETIONS = 50_000;
 
+interface Progress {
+  readonly stream_seq?: number;
+  /** A server forgets it when it restarts. */
+  readonly last_active?: string;
+}
+
 export interface ConsumerProgress {
   readonly config: Readonly<Record<string, unknown>>;
-  readonly delivered?: { readonly stream_seq?: number };
-  readonly ack_floor?: { readonly stream_seq?: number };
+  readonly delivered?: Progress;
+  readonly ack_floor?: Progress;
   readonly num_ack_pending?: number;
   readonly created?: string;
 }
@@ -137,14 +144,14 @@ function beganAt({ metadata, spec }: NatsConsumer, live: ConsumerProgress | unde
 }
 
 /**
- * The durable consumers that programs have created on the stream, if they have had a message from after the time.
- * Subscriptions of actors do not count. Errors: those of JetStream.
+ * The durable consumers that programs have created on the stream, if they can have worked since the time, each with
+ * the advice that sets it back. Subscriptions of actors do not count. Errors: those of JetStream.
  */
 export async function undeclaredSince(
   jetStream: JetStream,
   object: NatsStream,
   atMs: number,
-): Promise<string[]> {
+): Promise<{ name: string; advice: string }[]> {
   const place = {
     account: await accountOf(jetStream, object),
     stream: object.spec!.name ?? object.metadata.name,
@@ -156,14 +163,21 @@ export async function undeclaredSince(
     all.push(...(page?.consumers ?? []));
     if (!page?.consumers?.length || all.length >= page.total) break;
   }
-  const names: string[] = [];
-  for (const { config, delivered } of all) {
+  return all.flatMap((consumer) => {
+    const { config, delivered, ack_floor } = consumer;
     const { durable_name: name, description } = config as { durable_name?: string; description?: string };
-    if (!name || name.startsWith('troupe_') || ownerIn(description) || !delivered?.stream_seq) continue;
-    const next = await nextMessage(jetStream, place, delivered.stream_seq);
-    if (!next || next.timeMicros > (atMs - CLOCK_SKEW_MS) * 1_000) names.push(`${place.stream}/${name}`);
-  }
-  return names;
+    if (!name || name.startsWith('troupe_') || ownerIn(description) || !delivered?.stream_seq) return [];
+    // The age of its messages says nothing, because they can have been waiting.
+    const times = [delivered, ack_floor].flatMap((one) => one?.last_active ?? []);
+    if (times.length > 0 && times.every((time) => Date.parse(time) < atMs - CLOCK_SKEW_MS)) return [];
+    return { name: `${place.stream}/${name}`, advice: `Create it again with ${sameStart(consumer)}` };
+  });
+}
+
+/** The settings with which a new consumer gets all that this one got. */
+function sameStart({ config, created }: ConsumerProgress): string {
+  if (!/^(new|last)/.test(String(config.deliver_policy))) return 'the same settings';
+  return `a start time of ${timestamp(Date.parse(created!) - CLOCK_SKEW_MS)} or earlier`;
 }
 
 /** Undefined unless the consumer is ahead of the position. Errors: those of JetStream. */

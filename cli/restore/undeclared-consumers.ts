@@ -10,7 +10,6 @@ import { jetStreamOf } from '../../messaging/jetstream.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import type { NatsStream } from '../../schemas/jetstream/kinds.ts';
 import { LAST_MOMENT, parseMoment } from '../../schemas/jetstream/positions.ts';
-import { timestamp } from '../../schemas/time.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
 import { pathOf } from '../volumes/objects.ts';
 import type { RestoreTarget } from './target.ts';
@@ -45,10 +44,11 @@ export async function undeclaredAhead(
   await target.open((servers) =>
     withConnection({ cluster: backup.cluster, clock }, servers, async ({ store }) => {
       for (const { stream, at, volume } of pairs) {
-        const advice = `Create it again with a start time of ${timestamp(at)} or earlier.`;
         await undeclaredSince(jetStreamOf(store), stream, at).then(
-          (names) =>
-            lines.push(...names.map((name) => `Consumer ${name} may be ahead of ${volume}. ${advice}`)),
+          (found) => {
+            for (const { name, advice } of found)
+              lines.push(`Consumer ${name} may be ahead of ${volume}. ${advice}.`);
+          },
           ({ message }: Error) =>
             lines.push(
               `Cannot compare the consumers of NatsStream ${pathOf(stream)} with ${volume}: ${message}`,

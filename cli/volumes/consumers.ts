@@ -12,7 +12,6 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { NatsConsumer, NatsStream } from '../../schemas/jetstream/kinds.ts';
 import { consumerOf, type Moment, positionKey, REWIND_TO, START } from '../../schemas/jetstream/positions.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { timestamp } from '../../schemas/time.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import type { Session } from '../session.ts';
 import { find, pathOf, waitFor } from './objects.ts';
@@ -82,19 +81,19 @@ export async function warnOfUndeclared(
   let hasAny = false;
   const { items } = await client.list(STREAMS, { namespace: claim.metadata.namespace });
   for (const stream of new Map([...planned, ...items].map((one) => [pathOf(one), one])).values()) {
-    const names = await undeclaredSince(jetStreamOf(store), stream as NatsStream, moment.at).catch(
+    const found = await undeclaredSince(jetStreamOf(store), stream as NatsStream, moment.at).catch(
       (error: Error) => {
         session.warn(`Warning: cannot list the consumers of NatsStream ${pathOf(stream)}: ${error.message}`);
         hasAny = true;
         return [];
       },
     );
-    for (const name of names)
+    for (const { name, advice } of found)
       session.warn(
         `Warning: consumer ${name} may be ahead of the data of claim ${pathOf(claim)}, and has no NatsConsumer, ` +
-          `so it does not go back. Create it again with a start time of ${timestamp(moment.at)} or earlier`,
+          `so it does not go back. ${advice}`,
       );
-    hasAny ||= names.length > 0;
+    hasAny ||= found.length > 0;
   }
   return hasAny;
 }

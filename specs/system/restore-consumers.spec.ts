@@ -170,25 +170,36 @@ test('a whole restore sets the consumers back with an earlier volume, and so doe
   ]);
 });
 
-test("a whole restore fails if it leaves a program's consumer ahead of an earlier volume", async () => {
+test("a restore fails if it leaves a program's consumer ahead of an earlier volume", async () => {
   const former = await volumeOtherThan();
   const file = join(root, 'own.backup');
-  for (const name of ['ahead', 'unused'])
-    await apps.consumers.add('idle', { durable_name: name, ack_policy: 'explicit' });
+  const add = (name: string, start: object = {}) =>
+    apps.consumers.add('idle', { durable_name: name, ack_policy: 'explicit', ...start });
+  for (const name of ['ahead', 'unused', 'resting']) await add(name);
+  await add('late', { deliver_policy: 'new' });
+  // The message is older than the volume's last moment, by more than clocks may differ, and two consumers get it later.
+  await apps.publish('idle', 'a');
+  expect(await apps.take('idle', 'resting')).toBe('a');
+  await new Promise((resolve) => setTimeout(resolve, 3_000));
   await must(`backup ${file}`);
   const other = (await getJson('pv')).items.find(({ metadata }: any) => metadata.name !== former);
   await must(`volume restore data --volume ${other.metadata.name} --keep-consumers --yes`);
   await volumeOtherThan(former);
-  await apps.publish('idle', 'a');
-  expect(await apps.take('idle', 'ahead')).toBe('a');
+  for (const name of ['ahead', 'late']) expect(await apps.take('idle', name)).toBe('a');
 
+  const refusal = await must(`volume restore data --volume ${former} --yes`, 1);
+  expect(refusal.match(/(?<=consumer idle\/)\w+(?= may be ahead)/g)).toEqual(['ahead', 'late']);
   const output = await restoreWhole(file, 1);
-  const said = /Consumer idle\/ahead may be ahead of .* claim default\/data\. .* start time of (\S+)/;
-  expect(output).toMatch(said);
+  expect(output).toMatch(
+    /Consumer idle\/ahead may be ahead of .* claim default\/data\. .* the same settings/,
+  );
   expect(output).not.toContain('unused');
   expect(await volumeOtherThan()).toBe(former);
-  const start = { deliver_policy: 'by_start_time', opt_start_time: said.exec(output)![1] } as const;
-  await apps.consumers.delete('idle', 'ahead');
-  await apps.consumers.add('idle', { durable_name: 'ahead', ack_policy: 'explicit', ...start });
-  expect(await apps.take('idle', 'ahead')).toBe('a');
+  const time = /Consumer idle\/late may be ahead .* start time of (\S+)/.exec(output)![1];
+  const starts = { ahead: {}, late: { deliver_policy: 'by_start_time', opt_start_time: time } };
+  for (const [name, start] of Object.entries(starts)) {
+    await apps.consumers.delete('idle', name);
+    await add(name, start);
+    expect(await apps.take('idle', name)).toBe('a');
+  }
 });
