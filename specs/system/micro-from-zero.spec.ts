@@ -17,6 +17,7 @@ import {
   type MicroCluster,
   microAutoscaler,
   microCluster,
+  microManifests,
   outcome,
 } from '../support/micro-cluster.ts';
 import { until } from '../support/real-cluster.ts';
@@ -95,6 +96,17 @@ test('the first request waits for a pod, and later ones pass no host', async () 
   const before = taken().length;
   expect(await Promise.all(numbers(100).map((id) => ask('orders.get', id)))).toEqual(numbers(100));
   expect(taken()).toHaveLength(before);
+});
+
+test('requests during the trial of a first release get its pod at once', async () => {
+  Object.assign(HELD_LIMITS, { waitMs: 4_000 });
+  await spec.apply(microAutoscaler('orders'), ...microManifests('orders', 'orders.>, $SRV.>'));
+  await spec.joined(3);
+  await until("the trial's pod runs", () => spec.pods.running.size === 1 || undefined);
+  const pod = [...spec.pods.running];
+  expect(await Promise.all(numbers(30).map((body) => ask('orders.get', body)))).toEqual(numbers(30));
+  expect(taken()).not.toEqual([]);
+  expect([...spec.pods.running]).toEqual(expect.arrayContaining(pod));
 });
 
 test('a request from another account gets its reply, also while the host replaces its connection', async () => {

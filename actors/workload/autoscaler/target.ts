@@ -10,7 +10,7 @@ import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
 import { entriesIn } from '../../admission/namespaced.ts';
 import { type SourceHost, scaleOf, summarize } from '../../resources/index.ts';
 import type { View, ViewEntry } from '../../runtime/index.ts';
-import { isHeldBack, type TrialPlan } from '../deployment/trial/trial.ts';
+import { isHeldBack, type Trial, type TrialPlan } from '../deployment/trial/trial.ts';
 
 type Host = Pick<SourceHost, 'view' | 'registry'>;
 
@@ -42,10 +42,21 @@ export function findTarget(host: Host, autoscaler: HorizontalPodAutoscaler, name
   };
 }
 
+function trialOf(view: View, id: ActorId): Trial | undefined {
+  const { actor } = view.get(keyOf(id))!.record;
+  return id.plural === 'deployments' ? (actor.context as TrialPlan).trial : undefined;
+}
+
+/** True while a Deployment tries a release that has no other to fall back on, so that scaling up keeps its pod. */
+export function triesFirstRelease(view: View, id: ActorId): boolean {
+  const trial = trialOf(view, id);
+  return trial?.run !== undefined && trial.stable === undefined;
+}
+
 /** The pod template that scaling up would start: that of the old release, while a Deployment holds back the new one. */
 export function servingTemplate(view: View, id: ActorId): PodTemplate | undefined {
-  const { object, actor } = view.get(keyOf(id))!.record;
-  const trial = id.plural === 'deployments' ? (actor.context as TrialPlan).trial : undefined;
+  const { object } = view.get(keyOf(id))!.record;
+  const trial = trialOf(view, id);
   const stable = isHeldBack(trial) && trial.stable;
   const set = stable ? view.get(keyOf({ ...id, plural: 'replicasets', name: stable })) : undefined;
   return ((set?.record.object ?? object).spec as { template?: PodTemplate } | undefined)?.template;

@@ -12,7 +12,14 @@ import { serviceAccountNameOf } from '../../../access/service-account/automount.
 import type { SourceHost } from '../../../resources/index.ts';
 import type { ViewEntry } from '../../../runtime/index.ts';
 import type { HostTotal } from '../held-limits.ts';
-import { findTarget, selectedPods, selects, servingTemplate, targetKind } from '../target.ts';
+import {
+  findTarget,
+  selectedPods,
+  selects,
+  servingTemplate,
+  targetKind,
+  triesFirstRelease,
+} from '../target.ts';
 import { Holder, type Target } from './holder.ts';
 
 const AUTOSCALERS = 'horizontalpodautoscalers';
@@ -141,8 +148,12 @@ export class MicroHolders {
       throw new Error('the target needs a selector and a pod template in spec.template');
     this.checkAccount(service, namespace, serviceAccountNameOf(template));
     tracked.isSelected = selects(selector);
-    const pods = selectedPods(this.host.view, namespace, selector);
-    return { service, replicas, pods: pods.filter(({ status }) => !isTerminalPhase(status?.phase)) };
+    // At zero, a holder takes any pod for a stopping one, and would keep requests from it after scaling up.
+    const keepsPod = replicas === 0 && triesFirstRelease(this.host.view, id);
+    const pods = selectedPods(this.host.view, namespace, selector).filter(
+      ({ metadata, status }) => !isTerminalPhase(status?.phase) && (!keepsPod || metadata.deletionTimestamp),
+    );
+    return { service, replicas, pods };
   }
 
   /** Otherwise, whoever may create an autoscaler could take the requests of any service. */
