@@ -74,9 +74,13 @@ async function byHandMs(client: Client, caller: Bus, name: string): Promise<numb
 async function fromZeroMs(client: Client, caller: Bus, name: string): Promise<number> {
   const labels = { app: name };
   const template = { metadata: { labels }, spec: podSpec(name) };
-  await client
-    .resource('deployments')
-    .apply({ metadata: { name }, spec: { replicas: 0, selector: { matchLabels: labels }, template } });
+  const deployments = client.resource('deployments');
+  await deployments.apply({
+    metadata: { name },
+    spec: { replicas: 0, selector: { matchLabels: labels }, template },
+  });
+  // An autoscaler that came before the rollout would start the pod of a trial.
+  await deployments.ref(name).rollout.untilComplete();
   const metric = { name: 'nats_requests_per_second', selector: { matchLabels: { micro: name } } };
   const autoscalers = client.resource('horizontalpodautoscalers');
   await autoscalers.apply({
