@@ -1,5 +1,5 @@
 // Reads the positions of NatsConsumers, and compares a consumer with an earlier moment.
-import { hasCode } from '../schemas/errors.ts';
+import { hasCode, TroupeError } from '../schemas/errors.ts';
 import type { JetStreamObject, NatsConsumer, NatsStream } from '../schemas/jetstream/kinds.ts';
 import { ownerIn } from '../schemas/jetstream/ownership.ts';
 import {
@@ -9,7 +9,6 @@ import {
   type Positions,
   positionKey,
 } from '../schemas/jetstream/positions.ts';
-import { timestamp } from '../schemas/time.ts';
 import { keyOf } from './identity.ts';
 import type { Account, JetStream, ManageRequest } from './jetstream.ts';
 import { type MessageInfo, storedMessageOf } from './nats/stored-message.ts';
@@ -23,6 +22,7 @@ const MAX_LISTED_DELETIONS = 50_000;
 
 interface Progress {
   readonly stream_seq?: number;
+  readonly consumer_seq?: number;
   /** A server forgets it when it restarts. */
   readonly last_active?: string;
 }
@@ -33,6 +33,12 @@ export interface ConsumerProgress {
   readonly ack_floor?: Progress;
   readonly num_ack_pending?: number;
   readonly created?: string;
+  readonly cluster?: Group;
+}
+
+interface Group {
+  readonly leader?: string;
+  readonly replicas?: readonly unknown[];
 }
 
 interface ConsumerPage {
@@ -42,6 +48,7 @@ interface ConsumerPage {
 
 interface StreamReading {
   readonly config: { readonly retention?: string };
+  readonly cluster?: Group;
   readonly state: {
     readonly first_seq: number;
     readonly last_seq: number;
@@ -49,6 +56,9 @@ interface StreamReading {
     readonly deleted?: readonly number[];
   };
 }
+
+/** How a user sets back a consumer of {@link undeclaredSince}. */
+export const RECREATE_ADVICE = 'Create it again from where it first began, or with the deliver policy "all"';
 
 /** The messages that a consumer has received after a position. */
 export interface Gap {
@@ -78,7 +88,19 @@ async function placeOf(jetStream: JetStream, object: NatsConsumer): Promise<Plac
 
 async function readConsumer(jetStream: JetStream, place: Place, object: NatsConsumer) {
   const request = { ...place, verb: 'INFO', consumer: consumerOf(object).consumer };
-  return (await jetStream.manage(request).catch(unlessMissing)) as ConsumerProgress | undefined;
+  const info = (await jetStream.manage(request).catch(unlessMissing)) as ConsumerProgress | undefined;
+  if (!info || (await isFromLeader(jetStream, place, info))) return info;
+  throw new TroupeError('UNAVAILABLE', 'it has no leader yet');
+}
+
+/** Without a leader, a replica that is behind can answer. One that is starting omits `cluster`, as a single server does. */
+export async function isFromLeader(
+  jetStream: JetStream,
+  place: Place,
+  { cluster }: { readonly cluster?: Group },
+): Promise<boolean> {
+  if (cluster) return Boolean(cluster.leader);
+  return !jetStream.hasElections || !(await readStream(jetStream, place))?.cluster?.replicas?.length;
 }
 
 /** It never rejects, so that a failure of JetStream costs no snapshot. */
@@ -144,14 +166,15 @@ function beganAt({ metadata, spec }: NatsConsumer, live: ConsumerProgress | unde
 }
 
 /**
- * The durable consumers that programs have created on the stream, if they can have worked since the time, each with
- * the advice that sets it back. Subscriptions of actors do not count. Errors: those of JetStream.
+ * The durable consumers of the stream that no object manages, if they may be ahead of the time. Subscriptions of
+ * actors do not count. `isManaged` gets the key of a consumer's object. Errors: those of JetStream.
  */
 export async function undeclaredSince(
   jetStream: JetStream,
   object: NatsStream,
   atMs: number,
-): Promise<{ name: string; advice: string }[]> {
+  isManaged: (key: string) => boolean = () => true,
+): Promise<string[]> {
   const place = {
     account: await accountOf(jetStream, object),
     stream: object.spec!.name ?? object.metadata.name,
@@ -163,21 +186,31 @@ export async function undeclaredSince(
     all.push(...(page?.consumers ?? []));
     if (!page?.consumers?.length || all.length >= page.total) break;
   }
-  return all.flatMap((consumer) => {
-    const { config, delivered, ack_floor } = consumer;
-    const { durable_name: name, description } = config as { durable_name?: string; description?: string };
-    if (!name || name.startsWith('troupe_') || ownerIn(description) || !delivered?.stream_seq) return [];
-    // The age of its messages says nothing, because they can have been waiting.
-    const times = [delivered, ack_floor].flatMap((one) => one?.last_active ?? []);
-    if (times.length > 0 && times.every((time) => Date.parse(time) < atMs - CLOCK_SKEW_MS)) return [];
-    return { name: `${place.stream}/${name}`, advice: `Create it again with ${sameStart(consumer)}` };
-  });
+  const names: string[] = [];
+  for (const consumer of all) {
+    const { durable_name: name, description } = consumer.config as Record<string, string | undefined>;
+    const owner = ownerIn(description);
+    if (!name || name.startsWith('troupe_') || (owner && isManaged(owner.key))) continue;
+    if (await mayBeAhead(jetStream, place, consumer, atMs - CLOCK_SKEW_MS))
+      names.push(`${place.stream}/${name}`);
+  }
+  return names;
 }
 
-/** The settings with which a new consumer gets all that this one got. */
-function sameStart({ config, created }: ConsumerProgress): string {
-  if (!/^(new|last)/.test(String(config.deliver_policy))) return 'the same settings';
-  return `a start time of ${timestamp(Date.parse(created!) - CLOCK_SKEW_MS)} or earlier`;
+async function mayBeAhead(
+  jetStream: JetStream,
+  place: Place,
+  { delivered = {}, ack_floor = {} }: ConsumerProgress,
+  atMs: number,
+): Promise<boolean> {
+  if (!delivered.stream_seq) return false;
+  if (delivered.consumer_seq === 0) {
+    const skipped = await nextMessage(jetStream, place, delivered.stream_seq);
+    return skipped?.sequence === delivered.stream_seq && skipped.timeMicros > atMs * 1_000;
+  }
+  // The age of the messages that it got says nothing, because they can have been waiting.
+  const times = [delivered, ack_floor].flatMap(({ last_active }) => last_active ?? []);
+  return times.length === 0 || times.some((time) => Date.parse(time) > atMs);
 }
 
 /** Undefined unless the consumer is ahead of the position. Errors: those of JetStream. */

@@ -1,11 +1,11 @@
-// Finds the consumers that programs have created, and that a whole restore leaves ahead of a claim's earlier volume.
+// Finds the consumers that have no object in a backup, and that its restore leaves ahead of a claim's earlier volume.
 import type { Backup } from '../../daemon/store/backup-file.ts';
 import { withConnection } from '../../daemon/store/maintenance.ts';
 import { volumeChanges } from '../../daemon/store/restored-volumes.ts';
 import { savedObjects } from '../../daemon/store/saved-objects.ts';
 import type { StreamName } from '../../daemon/store/saved-stream.ts';
 import type { Snapshot } from '../../daemon/store/snapshot.ts';
-import { undeclaredSince } from '../../messaging/consumer-positions.ts';
+import { RECREATE_ADVICE, undeclaredSince } from '../../messaging/consumer-positions.ts';
 import { jetStreamOf } from '../../messaging/jetstream.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import type { NatsStream } from '../../schemas/jetstream/kinds.ts';
@@ -28,7 +28,8 @@ export async function undeclaredAhead(
   clock: Clock,
 ): Promise<string[]> {
   const volumes = savedObjects<PersistentVolume>(current, 'persistentvolumes');
-  const kept = savedObjects<NatsStream>(backup, 'natsstreams').filter(
+  const streams = [backup, current].flatMap((one) => savedObjects<NatsStream>(one, 'natsstreams'));
+  const kept = [...new Map(streams.map((stream) => [pathOf(stream), stream])).values()].filter(
     ({ metadata, spec }) => !replaced.some(({ name }) => name === (spec?.name ?? metadata.name)),
   );
   // `troupe volume restore` fills a claim whose volume is deleted, and compares its consumers then.
@@ -40,15 +41,17 @@ export async function undeclaredAhead(
       .map((stream) => ({ stream, at, volume: `the earlier volume of claim ${pathOf(claim)}` }));
   });
   if (pairs.length === 0) return [];
+  const keys = new Set(backup.records.map(({ key }) => key));
+  const isManaged = (key: string) => keys.has(key);
   const lines: string[] = [];
   await target.open((servers) =>
     withConnection({ cluster: backup.cluster, clock }, servers, async ({ store }) => {
       for (const { stream, at, volume } of pairs) {
-        await undeclaredSince(jetStreamOf(store), stream, at).then(
-          (found) => {
-            for (const { name, advice } of found)
-              lines.push(`Consumer ${name} may be ahead of ${volume}. ${advice}.`);
-          },
+        await undeclaredSince(jetStreamOf(store), stream, at, isManaged).then(
+          (names) =>
+            lines.push(
+              ...names.map((name) => `Consumer ${name} may be ahead of ${volume}. ${RECREATE_ADVICE}.`),
+            ),
           ({ message }: Error) =>
             lines.push(
               `Cannot compare the consumers of NatsStream ${pathOf(stream)} with ${volume}: ${message}`,

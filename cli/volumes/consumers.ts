@@ -4,6 +4,7 @@ import {
   describeLoss,
   type Gap,
   gapSince,
+  RECREATE_ADVICE,
   readPositions,
   undeclaredSince,
 } from '../../messaging/consumer-positions.ts';
@@ -81,19 +82,19 @@ export async function warnOfUndeclared(
   let hasAny = false;
   const { items } = await client.list(STREAMS, { namespace: claim.metadata.namespace });
   for (const stream of new Map([...planned, ...items].map((one) => [pathOf(one), one])).values()) {
-    const found = await undeclaredSince(jetStreamOf(store), stream as NatsStream, moment.at).catch(
+    const names = await undeclaredSince(jetStreamOf(store), stream as NatsStream, moment.at).catch(
       (error: Error) => {
         session.warn(`Warning: cannot list the consumers of NatsStream ${pathOf(stream)}: ${error.message}`);
         hasAny = true;
         return [];
       },
     );
-    for (const { name, advice } of found)
+    for (const name of names)
       session.warn(
         `Warning: consumer ${name} may be ahead of the data of claim ${pathOf(claim)}, and has no NatsConsumer, ` +
-          `so it does not go back. ${advice}`,
+          `so it does not go back. ${RECREATE_ADVICE}`,
       );
-    hasAny ||= found.length > 0;
+    hasAny ||= names.length > 0;
   }
   return hasAny;
 }

@@ -100,8 +100,8 @@ async function approve(
   if (dryRun || restores.length === 0) return [];
   if (maySkip && yes)
     throw refusal(
-      'nothing was restored, because a consumer that cannot go back would skip messages. Delete it, give it a ' +
-        'NatsConsumer with "adopt: true", pass --keep-consumers, or confirm in a terminal without --yes',
+      'a consumer that cannot go back would skip messages. Delete it, give it a NatsConsumer with ' +
+        '"adopt: true", pass --keep-consumers, or confirm in a terminal without --yes',
     );
   const rewinds = !keepConsumers && ahead.some(({ gap }) => gap.canRewind);
   const effect = effectOf(restores, rewinds);

@@ -175,31 +175,40 @@ test("a restore fails if it leaves a program's consumer ahead of an earlier volu
   const file = join(root, 'own.backup');
   const add = (name: string, start: object = {}) =>
     apps.consumers.add('idle', { durable_name: name, ack_policy: 'explicit', ...start });
-  for (const name of ['ahead', 'unused', 'resting']) await add(name);
-  await add('late', { deliver_policy: 'new' });
-  // The message is older than the volume's last moment, by more than clocks may differ, and two consumers get it later.
+  const named = (output: string) =>
+    [...new Set(output.match(/(?<=onsumer idle\/)\w+(?= may be ahead)/g))].sort();
   await apps.publish('idle', 'a');
+  for (const name of ['adopted', 'ahead', 'resting', 'unused']) await add(name);
+  await add('late', { deliver_policy: 'new' });
   expect(await apps.take('idle', 'resting')).toBe('a');
+  // The message is older than the volume's last moment by more than clocks may differ, and waits for two consumers.
   await new Promise((resolve) => setTimeout(resolve, 3_000));
   await must(`backup ${file}`);
   const other = (await getJson('pv')).items.find(({ metadata }: any) => metadata.name !== former);
   await must(`volume restore data --volume ${other.metadata.name} --keep-consumers --yes`);
   await volumeOtherThan(former);
-  for (const name of ['ahead', 'late']) expect(await apps.take('idle', name)).toBe('a');
+  for (const name of ['adopted', 'ahead']) expect(await apps.take('idle', name)).toBe('a');
+  await apps.publish('idle', 'b');
+  await add('skipping', { deliver_policy: 'new' });
+  const goBack = `volume restore data --volume ${former} --yes`;
+  expect(named(await must(goBack, 1))).toEqual(['adopted', 'ahead', 'skipping']);
 
-  const refusal = await must(`volume restore data --volume ${former} --yes`, 1);
-  expect(refusal.match(/(?<=consumer idle\/)\w+(?= may be ahead)/g)).toEqual(['ahead', 'late']);
+  await cluster.client.create({
+    apiVersion: 'jetstream.troupe.dev/v1',
+    kind: 'NatsConsumer',
+    metadata: { name: 'adopted' },
+    spec: { stream_name: 'idle', adopt: true },
+  });
+  await untilStatus('natsconsumers', 'adopted', ({ conditions }) => conditions?.[0].status === 'True');
   const output = await restoreWhole(file, 1);
-  expect(output).toMatch(
-    /Consumer idle\/ahead may be ahead of .* claim default\/data\. .* the same settings/,
-  );
-  expect(output).not.toContain('unused');
+  // The server has restarted, and no longer knows since when a consumer rests.
+  expect(named(output)).toEqual(['adopted', 'ahead', 'resting', 'skipping']);
+  expect(output).toMatch(/ahead of .* claim default\/data\. Create it again .* the deliver policy "all"/);
   expect(await volumeOtherThan()).toBe(former);
-  const time = /Consumer idle\/late may be ahead .* start time of (\S+)/.exec(output)![1];
-  const starts = { ahead: {}, late: { deliver_policy: 'by_start_time', opt_start_time: time } };
-  for (const [name, start] of Object.entries(starts)) {
+  for (const name of [...named(output), 'late']) {
     await apps.consumers.delete('idle', name);
-    await add(name, start);
-    expect(await apps.take('idle', name)).toBe('a');
+    await add(name);
   }
+  await must(`volume restore data --volume ${other.metadata.name} --yes`);
+  expect(await apps.take('idle', 'ahead')).toBe('a');
 });

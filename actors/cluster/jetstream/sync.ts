@@ -1,6 +1,6 @@
 // The effects of the JetStream kinds: making a stream or consumer match its object, and deleting it.
 
-import { describeLoss, gapAfter, gapSince } from '../../../messaging/consumer-positions.ts';
+import { describeLoss, gapAfter, gapSince, isFromLeader } from '../../../messaging/consumer-positions.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { type Account, type JetStream, jetStreamOf, withMostReplicas } from '../../../messaging/jetstream.ts';
 import {
@@ -131,9 +131,11 @@ class Session {
     const { cluster, object } = this.scope;
     const what = describeTarget(this.target);
     let info = await this.describe(this.target);
-    this.checkForLoss(info);
+    const place = { account: this.account!, stream: this.target.stream };
+    const isCurrent = !info || (await isFromLeader(this.jetStream, place, info));
+    if (isCurrent) this.checkForLoss(info);
     if (info) this.checkOwner(info);
-    if (info && this.target.consumer) info = await this.rewindIfAsked(info);
+    if (info && isCurrent && this.target.consumer) info = await this.rewindIfAsked(info);
     const description = object.spec!.description ?? this.keptDescription(info);
     const marked = withOwner(description, { cluster, key: this.key });
     const startSequence = this.target.config.opt_start_seq as number | undefined;
@@ -201,9 +203,7 @@ class Session {
   }
 
   private checkForLoss(info: Info | undefined): void {
-    // Without a leader, a replica that is behind can answer. One of a consumer that is starting omits `cluster`.
-    const needsLeader = info?.cluster ?? (info && this.target.consumer && this.jetStream.hasElections);
-    if (!this.applied || (needsLeader && !info?.cluster?.leader)) return;
+    if (!this.applied) return;
     const loss = this.position && lossSince(this.position, info, this.target.consumer !== undefined);
     // While it stays missing, the first message has the sequence that it had reached.
     const isKnown = !info && this.loss && this.position?.sequence === 0;

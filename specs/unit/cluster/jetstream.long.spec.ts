@@ -2,6 +2,7 @@
 import { lossSince, positionOf } from '../../../actors/cluster/jetstream/loss.ts';
 import { targetOf } from '../../../actors/cluster/jetstream/targets.ts';
 import { MemoryJetStream } from '../../../messaging/memory/jetstream.ts';
+import { REWIND_TO } from '../../../schemas/jetstream/positions.ts';
 import { natsObject, stateOf } from '../../support/jetstream-objects.ts';
 import { clusterPerSpec, deployment, eventMessages } from '../../support/policy-cluster.ts';
 import { metric as sample } from '../../support/telemetry.ts';
@@ -92,31 +93,54 @@ test.each([
   },
 );
 
-test.each([
-  ['a replica that is starting', undefined, ['Ready=True']],
-  ['a replica without a leader', {}, ['Ready=True']],
-  ['its leader', { leader: 'n1' }, ['Ready=False', 'DataLost=True']],
-])('a consumer is reported as lost only by its leader: %s', async (_, from, conditions) => {
-  const { cluster } = spec;
-  let reading: object = { cluster: { leader: 'n1' }, delivered: { consumer_seq: 3, stream_seq: 3 } };
+/** Resolves to a function that sets the `cluster` and the position in JetStream's replies for the consumer `worker`. */
+async function withReplies(replicas: object[]) {
+  let reading = {};
+  const answer = (cluster: object | undefined, at: number) => {
+    reading = { cluster, delivered: { consumer_seq: at, stream_seq: at } };
+  };
   const { manage } = MemoryJetStream.prototype;
-  const spy = jest.spyOn(MemoryJetStream.prototype, 'manage').mockImplementation(async function (
-    this: any,
-    request,
-  ) {
+  jest.spyOn(MemoryJetStream.prototype, 'manage').mockImplementation(async function (this: any, request) {
     this.hasElections = true;
-    return { ...(await manage.call(this, request)), ...(request.consumer && reading) };
+    const reply = await manage.call(this, request);
+    return { ...reply, ...(request.consumer ? reading : { cluster: { ...LEADER, replicas } }) };
   });
-  await cluster.apply(natsObject('Stream', 'orders', { subjects: ['orders.>'] }));
-  await cluster.apply(natsObject('Consumer', 'worker', { stream_name: 'orders' }));
-  await cluster.advance('11s');
-  const sound = reading;
-  reading = { cluster: from, delivered: { consumer_seq: 0, stream_seq: 0 } };
-  await cluster.advance('11s');
-  reading = sound;
-  const { status } = await after('11s', 'natsconsumer', 'worker');
-  spy.mockRestore();
-  expect(status.conditions.map((one: any) => `${one.type}=${one.status}`)).toEqual(conditions);
+  answer(replicas.length > 0 ? LEADER : undefined, 3);
+  await spec.cluster.apply(natsObject('Stream', 'orders', { subjects: ['orders.>'] }));
+  await spec.cluster.apply(natsObject('Consumer', 'worker', { stream_name: 'orders' }));
+  await spec.cluster.advance('11s');
+  return answer;
+}
+
+const LEADER = { leader: 'n1' };
+afterEach(() => jest.restoreAllMocks());
+
+describe.each([
+  ['a replica that is starting', undefined, [{}, {}], false],
+  ['a replica without a leader', {}, [{}, {}], false],
+  ['its leader', LEADER, [{}, {}], true],
+  ['a single server in another domain', undefined, [], true],
+])('a reading of a consumer from %s', (_, from, replicas, counts) => {
+  test(`reports a loss: ${counts}`, async () => {
+    const answer = await withReplies(replicas);
+    answer(from, 0);
+    await spec.cluster.advance('11s');
+    answer(LEADER, 3);
+    const { status } = await after('11s', 'natsconsumer', 'worker');
+    const conditions = status.conditions.map((one: any) => `${one.type}=${one.status}`);
+    expect(conditions).toEqual(counts ? ['Ready=False', 'DataLost=True'] : ['Ready=True']);
+  });
+
+  test(`ends a request to go back: ${counts}`, async () => {
+    (await withReplies(replicas))(from, 0);
+    const consumer = natsObject('Consumer', 'worker', { stream_name: 'orders' });
+    await spec.cluster.apply({
+      ...consumer,
+      metadata: { name: 'worker', annotations: { [REWIND_TO]: '1' } },
+    });
+    const { metadata } = await after('11s', 'natsconsumer', 'worker');
+    expect(metadata.annotations?.[REWIND_TO]).toBe(counts ? undefined : '1');
+  });
 });
 
 test.each([
