@@ -37,8 +37,8 @@ export interface ConsumerProgress {
 }
 
 interface Group {
+  readonly name?: string;
   readonly leader?: string;
-  readonly replicas?: readonly unknown[];
 }
 
 interface ConsumerPage {
@@ -93,14 +93,17 @@ async function readConsumer(jetStream: JetStream, place: Place, object: NatsCons
   throw new TroupeError('UNAVAILABLE', 'it has no leader yet');
 }
 
-/** Without a leader, a replica that is behind can answer. One that is starting omits `cluster`, as a single server does. */
+/** Without a leader, a replica that is behind can answer. One that is starting reports no cluster and no deliveries. */
 export async function isFromLeader(
   jetStream: JetStream,
   place: Place,
-  { cluster }: { readonly cluster?: Group },
+  { cluster, delivered }: Pick<ConsumerProgress, 'cluster' | 'delivered'>,
 ): Promise<boolean> {
   if (cluster) return Boolean(cluster.leader);
-  return !jetStream.hasElections || !(await readStream(jetStream, place))?.cluster?.replicas?.length;
+  if (!jetStream.hasElections || delivered?.stream_seq) return true;
+  // A single server in another domain has no cluster either, or as a leaf node one of its own name.
+  const { name, leader } = (await readStream(jetStream, place))?.cluster ?? {};
+  return name === undefined || name === leader;
 }
 
 /** It never rejects, so that a failure of JetStream costs no snapshot. */

@@ -94,7 +94,7 @@ test.each([
 );
 
 /** Resolves to a function that sets the `cluster` and the position in JetStream's replies for the consumer `worker`. */
-async function withReplies(replicas: object[]) {
+async function withReplies(name: string | undefined) {
   let reading = {};
   const answer = (cluster: object | undefined, at: number) => {
     reading = { cluster, delivered: { consumer_seq: at, stream_seq: at } };
@@ -103,9 +103,9 @@ async function withReplies(replicas: object[]) {
   jest.spyOn(MemoryJetStream.prototype, 'manage').mockImplementation(async function (this: any, request) {
     this.hasElections = true;
     const reply = await manage.call(this, request);
-    return { ...reply, ...(request.consumer ? reading : { cluster: { ...LEADER, replicas } }) };
+    return { ...reply, ...(request.consumer ? reading : { cluster: { ...LEADER, name } }) };
   });
-  answer(replicas.length > 0 ? LEADER : undefined, 3);
+  answer(name === 'hub' ? LEADER : undefined, 3);
   await spec.cluster.apply(natsObject('Stream', 'orders', { subjects: ['orders.>'] }));
   await spec.cluster.apply(natsObject('Consumer', 'worker', { stream_name: 'orders' }));
   await spec.cluster.advance('11s');
@@ -116,13 +116,14 @@ const LEADER = { leader: 'n1' };
 afterEach(() => jest.restoreAllMocks());
 
 describe.each([
-  ['a replica that is starting', undefined, [{}, {}], false],
-  ['a replica without a leader', {}, [{}, {}], false],
-  ['its leader', LEADER, [{}, {}], true],
-  ['a single server in another domain', undefined, [], true],
-])('a reading of a consumer from %s', (_, from, replicas, counts) => {
+  ['a replica that is starting', undefined, 'hub', false],
+  ['a replica without a leader', {}, 'hub', false],
+  ['its leader', LEADER, 'hub', true],
+  ['a single server in another domain', undefined, undefined, true],
+  ['a single leaf node', undefined, LEADER.leader, true],
+])('a reading of a consumer from %s', (_, from, name, counts) => {
   test(`reports a loss: ${counts}`, async () => {
-    const answer = await withReplies(replicas);
+    const answer = await withReplies(name);
     answer(from, 0);
     await spec.cluster.advance('11s');
     answer(LEADER, 3);
@@ -132,7 +133,7 @@ describe.each([
   });
 
   test(`ends a request to go back: ${counts}`, async () => {
-    (await withReplies(replicas))(from, 0);
+    (await withReplies(name))(from, 0);
     const consumer = natsObject('Consumer', 'worker', { stream_name: 'orders' });
     await spec.cluster.apply({
       ...consumer,
