@@ -139,7 +139,8 @@ describe.each([
       ...consumer,
       metadata: { name: 'worker', annotations: { [REWIND_TO]: '1' } },
     });
-    const { metadata } = await after('11s', 'natsconsumer', 'worker');
+    await spec.cluster.advance('11s');
+    const { metadata } = await spec.cluster.get('natsconsumer', 'worker');
     expect(metadata.annotations?.[REWIND_TO]).toBe(counts ? undefined : '1');
   });
 });
