@@ -58,7 +58,8 @@ interface StreamReading {
 }
 
 /** How a user sets back a consumer of {@link undeclaredSince}. */
-export const RECREATE_ADVICE = 'Create it again from where it first began, or with the deliver policy "all"';
+export const RECREATE_ADVICE =
+  'After the restore, create it again from where it first began, or with the deliver policy "all"';
 
 /** The messages that a consumer has received after a position. */
 export interface Gap {

@@ -203,7 +203,7 @@ test("a restore fails if it leaves a program's consumer ahead of an earlier volu
   const output = await restoreWhole(file, 1);
   // The server has restarted, and no longer knows since when a consumer rests.
   expect(named(output)).toEqual(['adopted', 'ahead', 'resting', 'skipping']);
-  expect(output).toMatch(/ahead of .* claim default\/data\. Create it again .* the deliver policy "all"/);
+  expect(output).toMatch(/ahead of .* claim default\/data\. After the restore, .* the deliver policy "all"/);
   expect(await volumeOtherThan()).toBe(former);
   for (const name of [...named(output), 'late']) {
     await apps.consumers.delete('idle', name);
