@@ -179,6 +179,9 @@ test('containers and files outlast a deploy, a SIGKILL, a backup and its restore
     (await pods())
       .flatMap(({ status }) => status!.containerStatuses!)
       .map(({ containerID, restartCount, state }) => ({ containerID, restartCount, state }));
+  // With a fifth of a core, as in a busy queue, 20 starts at once take longer than the guide's service waits.
+  for (let at = 0; at < TENANTS.length; at += 4)
+    await Promise.all(TENANTS.slice(at, at + 4).map((tenant) => run(tenant, 'true')));
   await addAndCheckFiles('1-start');
   const first = await containers();
   expect(first.map(({ restartCount }) => restartCount)).toEqual(TENANTS.map(() => 0));
