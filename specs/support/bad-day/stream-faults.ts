@@ -1,10 +1,36 @@
 // A node's logs under two collectors, and a server that is late for its first probe.
-import { request } from 'node:https';
+import { type RequestOptions, request } from 'node:https';
 import { runProgram } from '../../../messaging/system/programs.ts';
 import { kubectl } from '../kubectl.ts';
 import { until } from '../real-cluster.ts';
 import { expectNewPodRuns } from './bystander.ts';
 import { type BadDayNode, shellPod, WITHIN } from './node.ts';
+
+/** Like a real collector, it tries again if an overloaded gateway drops its handshake or replies with 429. */
+function follow(url: string, options: RequestOptions) {
+  const stopped = new AbortController();
+  const follower = { bytes: 0, isOpen: true, problem: '', stop: () => stopped.abort() };
+  const connect = () => {
+    let retryAfter = 1;
+    if (stopped.signal.aborted) return;
+    request(url, { ...options, signal: stopped.signal })
+      .on('response', (response) => {
+        retryAfter = response.statusCode === 429 ? Number(response.headers['retry-after']) : 0;
+        response.on('data', (chunk) => {
+          if (response.statusCode === 200) follower.bytes += chunk.length;
+          else follower.problem += chunk;
+        });
+      })
+      .on('error', ({ message }) => (follower.problem += message))
+      .on('close', () => {
+        if (retryAfter) setTimeout(connect, retryAfter * 1_000).unref();
+        else follower.isOpen = false;
+      })
+      .end();
+  };
+  connect();
+  return follower;
+}
 
 export function streamFaults(node: BadDayNode): void {
   test('two collectors follow the logs of a full node, beside kubectl', async () => {
@@ -22,28 +48,16 @@ export function streamFaults(node: BadDayNode): void {
       key: atob(user['client-key-data']),
     };
     const url = `${cluster.server}/api/v1/namespaces/default/pods/talker/log?follow=true`;
-    const followers = Array.from({ length: 220 }, () => {
-      const follower = { bytes: 0, isOpen: true, problem: '', request: request(url, options).end() };
-      follower.request
-        .on('response', (response) =>
-          response.on('data', (chunk) => {
-            follower.bytes += chunk.length;
-            if (response.statusCode !== 200) follower.problem += chunk;
-          }),
-        )
-        .on('error', ({ message }) => (follower.problem += message))
-        .on('close', () => (follower.isOpen = false));
-      return follower;
-    });
+    const followers = Array.from({ length: 220 }, () => follow(url, options));
     try {
       await expectNewPodRuns(node);
       const hasAll = () => followers.every(({ bytes, isOpen }) => !isOpen || bytes >= 400_005);
-      await until('the collectors have read the logs', () => hasAll() || undefined, 60_000);
+      await until('the collectors have read the logs', () => hasAll() || undefined, 180_000);
       expect(await run('logs', 'talker', '--tail=1')).toBe('last\n');
       const failed = followers.filter(({ bytes, isOpen }) => !isOpen || bytes !== 400_005);
-      expect(failed.map(({ request: _, ...outcome }) => outcome)).toEqual([]);
+      expect(failed).toEqual([]);
     } finally {
-      for (const follower of followers) follower.request.destroy();
+      for (const follower of followers) follower.stop();
       await node.deletePods('talker');
     }
   });
