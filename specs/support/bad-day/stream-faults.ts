@@ -52,7 +52,7 @@ export function streamFaults(node: BadDayNode): void {
     try {
       await expectNewPodRuns(node);
       const hasAll = () => followers.every(({ bytes, isOpen }) => !isOpen || bytes >= 400_005);
-      await until('the collectors have read the logs', () => hasAll() || undefined, 180_000);
+      await until('the collectors have read the logs', () => hasAll() || undefined, 60_000);
       expect(await run('logs', 'talker', '--tail=1')).toBe('last\n');
       const failed = followers.filter(({ bytes, isOpen }) => !isOpen || bytes !== 400_005);
       expect(failed).toEqual([]);
