@@ -65,6 +65,8 @@ export class Rounds {
     const samples: number[][] = [];
     for (const [index, { side, load }] of this.#sides.entries()) {
       await side.kill();
+      // A start can block this process, which then has not yet seen the end of its connections.
+      side.api.close();
       const before = commandSeconds();
       await side.start();
       await work(load, index);
