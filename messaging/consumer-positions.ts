@@ -155,12 +155,21 @@ export async function gapSince(
   const found = await gapAfter(jetStream, place, consumer, position);
   const gap = found && typeof recorded !== 'number' ? { ...found, isUpperBound: true } : found;
   if (!gap?.canRewind || gap.lost > 0) return gap;
-  // A consumer with a filter also moves past the messages of others.
+  return (await hasPassedAny(jetStream, place, consumer, position)) ? gap : undefined;
+}
+
+/** A consumer with a filter also moves past the messages of others, which do not count. */
+async function hasPassedAny(
+  jetStream: JetStream,
+  place: Place,
+  consumer: ConsumerProgress,
+  position: number,
+): Promise<boolean> {
   for (const filter of filtersOf(consumer)) {
     const next = await nextMessage(jetStream, place, position + 1, filter);
-    if (next && next.sequence <= consumer.delivered!.stream_seq!) return gap;
+    if (next && next.sequence <= consumer.delivered!.stream_seq!) return true;
   }
-  return undefined;
+  return false;
 }
 
 /** A time before the first message of a consumer that has no {@link firstPosition}, and before `atMs`. */
@@ -204,11 +213,15 @@ export async function undeclaredSince(
 async function mayBeAhead(
   jetStream: JetStream,
   place: Place,
-  { delivered = {}, ack_floor = {} }: ConsumerProgress,
+  consumer: ConsumerProgress,
   atMs: number,
 ): Promise<boolean> {
+  const { config, delivered = {}, ack_floor = {} } = consumer;
   if (!delivered.stream_seq) return false;
   if (delivered.consumer_seq === 0) {
+    // A restore or a reset keeps such a consumer's position, but not the time of the deliveries that led there.
+    if (config.deliver_policy === 'all' || config.deliver_policy === 'by_start_sequence')
+      return hasPassedAny(jetStream, place, consumer, 0);
     const skipped = await nextMessage(jetStream, place, delivered.stream_seq);
     return skipped?.sequence === delivered.stream_seq && skipped.timeMicros > atMs * 1_000;
   }

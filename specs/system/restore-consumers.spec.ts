@@ -190,8 +190,12 @@ test("a restore fails if it leaves a program's consumer ahead of an earlier volu
   for (const name of ['adopted', 'ahead']) expect(await apps.take('idle', name)).toBe('a');
   await apps.publish('idle', 'b');
   await add('skipping', { deliver_policy: 'new' });
+  // A restore creates a consumer again in this way, without its deliveries.
+  const afterA = { deliver_policy: 'by_start_sequence', opt_start_seq: 2 };
+  await add('placed', afterA);
+  await add('filtered', { ...afterA, filter_subject: 'idle.other' });
   const goBack = `volume restore data --volume ${former} --yes`;
-  expect(named(await must(goBack, 1))).toEqual(['adopted', 'ahead', 'skipping']);
+  expect(named(await must(goBack, 1))).toEqual(['adopted', 'ahead', 'placed', 'skipping']);
 
   await cluster.client.create({
     apiVersion: 'jetstream.troupe.dev/v1',
@@ -202,7 +206,7 @@ test("a restore fails if it leaves a program's consumer ahead of an earlier volu
   await untilStatus('natsconsumers', 'adopted', ({ conditions }) => conditions?.[0].status === 'True');
   const output = await restoreWhole(file, 1);
   // The server has restarted, and no longer knows since when a consumer rests.
-  expect(named(output)).toEqual(['adopted', 'ahead', 'resting', 'skipping']);
+  expect(named(output)).toEqual(['adopted', 'ahead', 'placed', 'resting', 'skipping']);
   expect(output).toMatch(/ahead of .* claim default\/data\. After the restore, .* the deliver policy "all"/);
   expect(await volumeOtherThan()).toBe(former);
   for (const name of [...named(output), 'late']) {
