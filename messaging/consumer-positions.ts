@@ -59,7 +59,7 @@ interface StreamReading {
 
 /** How a user sets back a consumer of {@link undeclaredSince}. */
 export const RECREATE_ADVICE =
-  'After the restore, create it again from where it first began, or with the deliver policy "all"';
+  'Delete it. After the restore, create it again from where it first began, or with the deliver policy "all"';
 
 /** The messages that a consumer has received after a position. */
 export interface Gap {
@@ -216,14 +216,16 @@ async function mayBeAhead(
   consumer: ConsumerProgress,
   atMs: number,
 ): Promise<boolean> {
-  const { config, delivered = {}, ack_floor = {} } = consumer;
+  const { config, created, delivered = {}, ack_floor = {} } = consumer;
   if (!delivered.stream_seq) return false;
   if (delivered.consumer_seq === 0) {
-    // A restore or a reset keeps such a consumer's position, but not the time of the deliveries that led there.
-    if (config.deliver_policy === 'all' || config.deliver_policy === 'by_start_sequence')
-      return hasPassedAny(jetStream, place, consumer, 0);
-    const skipped = await nextMessage(jetStream, place, delivered.stream_seq);
-    return skipped?.sequence === delivered.stream_seq && skipped.timeMicros > atMs * 1_000;
+    // A restore or a reset keeps a position, but not the time of the deliveries that led there. Only two deliver
+    // policies tell which messages the consumer was never meant to get.
+    const began = config.deliver_policy === 'new' ? created : (config.opt_start_time as string | undefined);
+    const position = began
+      ? await endAt(jetStream, place, delivered.stream_seq, Math.min(atMs, Date.parse(began)))
+      : 0;
+    return hasPassedAny(jetStream, place, consumer, position);
   }
   // The age of the messages that it got says nothing, because they can have been waiting.
   const times = [delivered, ack_floor].flatMap(({ last_active }) => last_active ?? []);

@@ -4,15 +4,17 @@ import { join } from 'node:path';
 import { supports } from '../../messaging/nats/features.ts';
 import { REWIND_TO } from '../../schemas/jetstream/positions.ts';
 import { type AccountClient, accountClient } from '../support/application-client.ts';
+import { newerServer } from '../support/newer-server.ts';
 import { type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 import { claim, snapshot, snapshotClass } from '../support/storage-world.ts';
 
 jest.setTimeout(300_000);
 const root = mkdtempSync('/tmp/troupe-consumers-');
+const env = {};
 let cluster: RealCluster;
 let apps: AccountClient;
 
-const STREAMS = { plain: {}, fresh: {}, purged: {}, queue: { retention: 'workqueue' }, idle: {} };
+const STREAMS = { plain: {}, fresh: {}, purged: {}, queue: { retention: 'workqueue' }, idle: {}, reset: {} };
 const CONSUMERS: Record<string, object> = {
   plain: { deliver_policy: 'all' },
   fresh: { deliver_policy: 'new' },
@@ -64,7 +66,7 @@ const volumeOtherThan = (former?: string) =>
 let firstVolume: string;
 
 beforeAll(async () => {
-  cluster = await startRealCluster({ runtime: 'simulated' });
+  cluster = await startRealCluster({ runtime: 'simulated', env });
   await connect();
   const create = (kind: string, name: string, spec: object) =>
     cluster.client.create({ apiVersion: 'jetstream.troupe.dev/v1', kind, metadata: { name }, spec });
@@ -207,7 +209,7 @@ test("a restore fails if it leaves a program's consumer ahead of an earlier volu
   const output = await restoreWhole(file, 1);
   // The server has restarted, and no longer knows since when a consumer rests.
   expect(named(output)).toEqual(['adopted', 'ahead', 'placed', 'resting', 'skipping']);
-  expect(output).toMatch(/ahead of .* claim default\/data\. After the restore, .* the deliver policy "all"/);
+  expect(output).toMatch(/ahead of .* claim default\/data\. Delete it\. After the restore, .* policy "all"/);
   expect(await volumeOtherThan()).toBe(former);
   for (const name of [...named(output), 'late']) {
     await apps.consumers.delete('idle', name);
@@ -215,4 +217,43 @@ test("a restore fails if it leaves a program's consumer ahead of an earlier volu
   }
   await must(`volume restore data --volume ${other.metadata.name} --yes`);
   expect(await apps.take('idle', 'ahead')).toBe('a');
+});
+
+test('a reset does not hide that a consumer has passed a backlog', async () => {
+  // A reset needs nats-server 2.14.
+  await apps[Symbol.asyncDispose]();
+  await must('stop');
+  Object.assign(env, newerServer);
+  expect(await cluster.up()).toMatchObject({ code: 0 });
+  await connect();
+  const add = (stream: string, name: string, start: object) =>
+    apps.consumers.add(stream, { durable_name: name, ack_policy: 'explicit', ...start });
+  const starts = {
+    all: {},
+    by_start_sequence: { opt_start_seq: 2 },
+    by_start_time: { opt_start_time: new Date().toISOString() },
+    last: {},
+    last_per_subject: { filter_subject: 'reset.>' },
+    new: {},
+  };
+  await apps.publish('reset', 'a');
+  for (const [name, start] of Object.entries(starts))
+    await add('reset', name, { deliver_policy: name, ...start });
+  await apps.publish('reset', 'bc');
+  await new Promise((resolve) => setTimeout(resolve, 3_000));
+  await add('reset', 'unused', { deliver_policy: 'new' });
+  await add('purged', 'unused', { deliver_policy: 'all' });
+  await cluster.client.create(snapshot('backlog', 'data'));
+  await untilStatus('volumesnapshots', 'backlog', ({ readyToUse }) => readyToUse);
+  // A server answers a reset only under the usual prefix.
+  const { consumers } = await apps.js.jetstreamManager(false);
+  for (const name of Object.keys(starts)) {
+    expect(await apps.take('reset', name)).toMatch(/[ab]/);
+    await consumers.reset('reset', name);
+    expect((await apps.consumers.info('reset', name)).delivered.consumer_seq).toBe(0);
+  }
+  const output = await must('volume restore data --snapshot backlog --yes', 1);
+  expect(output.match(/(?<=onsumer (reset|purged)\/)\w+(?= may be ahead)/g)!.sort()).toEqual(
+    Object.keys(starts),
+  );
 });
