@@ -65,7 +65,7 @@ export class Rounds {
     const samples: number[][] = [];
     for (const [index, { side, load }] of this.#sides.entries()) {
       await side.kill();
-      // A start can block this process, which then has not yet seen the end of its connections.
+      // The start can block this process before it sees that its connections have ended.
       side.api.close();
       const before = commandSeconds();
       await side.start();
