@@ -4,7 +4,8 @@
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdir, open, readFile, rm, writeFile } from 'node:fs/promises';
+import { closeSync, mkdirSync, openSync, rmSync } from 'node:fs';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { createConnection, type Socket } from 'node:net';
 import { setPriority } from 'node:os';
 import { basename, dirname, join } from 'node:path';
@@ -168,8 +169,10 @@ async function start(
   signal: AbortSignal,
 ): Promise<Connected> {
   const paths = pathsOf(program, options);
-  await mkdir(paths.folder, { recursive: true, mode: 0o700 });
-  await rm(paths.socket, { force: true });
+  // Nothing is awaited until the process exists, so that a removal that follows the signal finds it and its files.
+  signal.throwIfAborted();
+  mkdirSync(paths.folder, { recursive: true, mode: 0o700 });
+  rmSync(paths.socket, { force: true });
   const pid = await spawnDetached(argv, program.environment(), paths.log);
   await Promise.all([protectFromOomKiller(pid), raisePriority(pid)]);
   const policy = processPolling(options.clock, program.limits.startMs);
@@ -186,19 +189,19 @@ async function spawnDetached(
   env: NodeJS.ProcessEnv,
   logPath: string,
 ): Promise<number> {
-  const log = await open(logPath, 'w', 0o600);
+  const log = openSync(logPath, 'w', 0o600);
   try {
     const child = spawn(process.execPath, argv, {
       detached: true,
       cwd: '/',
       env,
-      stdio: ['ignore', 'ignore', log.fd],
+      stdio: ['ignore', 'ignore', log],
     });
     await once(child, 'spawn');
     child.unref();
     return child.pid!;
   } finally {
-    await log.close();
+    closeSync(log);
   }
 }
 

@@ -1,7 +1,8 @@
 // The built NATS proxy on a loopback address: when it is adopted or replaced, and where there can be none.
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { type AddressInfo, createConnection, createServer } from 'node:net';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { createAccount, createUser, encodeUser, fmtCreds } from '@nats-io/jwt';
 import {
   NatsProxyProcess,
@@ -103,4 +104,20 @@ test('a pod is refused without a bridge, while the port is in use, and if the se
   ended = new AbortController();
   const verifying = await credentialFor({ tls_verify: true });
   await expect(newAgent().isolate('a', verifying)).rejects.toThrow('require a client certificate');
+});
+
+test('an agent that has stopped during a start creates no file that a removal could miss', async () => {
+  const credential = await credentialFor({});
+  const files = () => readdirSync(node.directory, { recursive: true });
+  const before = files();
+  // Each round stops the agent one turn of the event loop later, until the process has started by then.
+  for (let turns = 0; ; turns += 1) {
+    const settled = Promise.allSettled([newAgent().isolate('a', credential)]);
+    for (let turn = 0; turn < turns && proxies().length === 0; turn += 1) await nextTurn();
+    agent.abort();
+    const hasStarted = proxies().length > 0;
+    await settled;
+    if (hasStarted) break;
+    expect([turns, files()]).toEqual([turns, before]);
+  }
 });
