@@ -1,8 +1,8 @@
 // The version of Troupe that the CLI, the API and the nodes report. A spec checks that it matches package.json.
-export const VERSION = '0.12.0-dev';
+export const VERSION = '0.13.0-dev';
 
-/** The number of this release, by which processes compare each other: 12 for 0.12.x. */
-export const RELEASE = 12;
+/** The number of this release, by which processes compare each other: 13 for 0.13.x. */
+export const RELEASE = 13;
 
 /** A release runs beside the one before it, and refuses older processes. */
 export const OLDEST_PEER = RELEASE - 1;

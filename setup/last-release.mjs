@@ -10,7 +10,7 @@ import { print, step } from './progress.mjs';
 import { passSignals, run, SetupProblem, Stopped } from './run.mjs';
 
 /** It has a commit ID, because a clone may have no tags. */
-const LAST_RELEASE = { version: '0.11.0', commit: 'eecdbb5b65a7f5e1d02f5b3c16dc3b87ee62b397' };
+const LAST_RELEASE = { version: '0.12.0', commit: '5d505e0e64fbd1f4c0a89482630c2b461ae7a267' };
 
 const BUILT_FILES = ['dist/bin/main.js', 'dist/lib/index.js', 'node_modules'];
 

@@ -9,15 +9,6 @@ export const CORRECTED = [
     name: 'specs/docs/guides/explore/1.spec.ts: only a paid booking is charged',
     reason: 'It fails with the release too: the guide shows a bug that explore must find.',
   },
-  ...['seat', 'deploy'].map((name) => ({
-    name: `docs/guides/explore/src/explore-${name}.ts`,
-    reason: 'It passes as before, and prints the headline that all test tools share.',
-  })),
-  {
-    name: 'docs/guides/many-actors/1.ts',
-    reason: 'It passes an unset NATS_URL as `nats`, which kept every actor in memory and is now refused.',
-  },
-  { name: 'types of exports.ts', reason: 'A projection needs `prune`, or it keeps erased rows.' },
 ];
 
 /** Code blocks that print or have a test, but cannot run alone. */

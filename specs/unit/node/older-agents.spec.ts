@@ -5,9 +5,9 @@ import { podNamed } from '../../support/kernel-world.ts';
 
 test.each([
   ['v0.1.0', 1],
-  ['v0.10.0-dev', 1],
-  ['v0.11.0-dev', 0],
-  ['v0.12.0', 0],
+  ['v0.11.0-dev', 1],
+  ['v0.12.0-dev', 0],
+  ['v0.13.0', 0],
   ['v1.4.0', 0],
   ['', 0],
 ])('the version %j implies %i taints', (kubeletVersion, count) => {
@@ -40,15 +40,15 @@ test('a node gets no new pod until its agent is upgraded', async () => {
     await world.advanceSeconds(3);
   };
   await create('first');
-  await report('v0.10.0-dev');
+  await report('v0.11.0-dev');
   await create('second');
   expect(await world.pod('first')).toMatchObject({ status: { phase: 'Running' } });
   expect((await world.pod('second')).status.conditions[0].message).toContain(
-    '{troupe.dev/older-agent: v0.10.0-dev}',
+    '{troupe.dev/older-agent: v0.11.0-dev}',
   );
   expect(world.lines.map(({ message }) => message).filter((text) => text.startsWith('refused'))).toEqual([
-    expect.stringContaining('the agent of node "n1" runs Troupe v0.10.0-dev, and 0.12 runs only beside 0.11'),
+    expect.stringContaining('the agent of node "n1" runs Troupe v0.11.0-dev, and 0.13 runs only beside 0.12'),
   ]);
-  await report('v0.11.0');
+  await report('v0.12.0');
   expect((await world.pod('second')).spec.nodeName).toBe('n1');
 });

@@ -10,7 +10,7 @@ const FIELDS = {
   2: {},
   4: { sessions: true },
   5: { sessions: true, receipts: true, format: 5 },
-  10: { troupe: 10 },
+  11: { troupe: 11 },
 };
 const FORMER = { troupe: OLDEST_PEER };
 
@@ -95,14 +95,14 @@ test("a cluster's host knows the oldest replica of each kind, until its heartbea
 });
 
 describe.each([
-  [10, undefined, 'host or replica "old"'],
-  [10, 'carts_spec_dev', 'replica "old" of carts.spec.dev'],
+  [11, undefined, 'host or replica "old"'],
+  [11, 'carts_spec_dev', 'replica "old" of carts.spec.dev'],
   [5, undefined, 'host or replica "old"'],
   [4, undefined, 'host or replica "old"'],
   [2, undefined, 'host or replica "old"'],
   [5, 'carts_spec_dev', 'replica "old" of carts.spec.dev'],
 ] as const)('a process of 0.%i.0 in the shard group %s', (release, group, name) => {
-  const text = `${name} runs Troupe 0.10.0 or older, and 0.12 runs only beside 0.11 or newer. Stop the older`;
+  const text = `${name} runs Troupe 0.11.0 or older, and 0.13 runs only beside 0.12 or newer. Stop the older`;
 
   test('that holds a shard keeps running, and the host does not start until it has crashed', async () => {
     const world = new RuntimeWorld();

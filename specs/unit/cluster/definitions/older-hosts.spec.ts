@@ -20,7 +20,7 @@ function beat(world: KernelWorld, host: string, number: number, fields = {}) {
 test.each([
   ['0.4.0', {}],
   ['0.5.0', { readsFormat: true }],
-  ['0.10.0', { troupe: 10, process: 'host "old"' }],
+  ['0.11.0', { troupe: 11, process: 'host "old"' }],
 ])('a service does not start beside a host of %s, and names it', async (_, fields) => {
   const world = new KernelWorld();
   const opened = encodeParts([{ head: { settings: { shards: 64 }, ...fields } }]);
@@ -28,7 +28,7 @@ test.each([
   world.clock.after(900, () => beat(world, 'old', 1));
   await expect(serve(world)).rejects.toMatchObject({
     code: 'SETUP',
-    message: expect.stringContaining('host "old" runs Troupe 0.10.0 or older'),
+    message: expect.stringContaining('host "old" runs Troupe 0.11.0 or older'),
   });
 });
 
@@ -44,9 +44,9 @@ test("a service's oldest release covers the cluster's hosts", async () => {
     }
     return peers.oldest();
   };
-  expect(await oldestAfter(4, (second) => beat(world, 'former', second, { troupe: 11 }))).toEqual({
-    release: 11,
+  expect(await oldestAfter(4, (second) => beat(world, 'former', second, { troupe: 12 }))).toEqual({
+    release: 12,
     process: 'host or replica "former"',
   });
-  expect(await oldestAfter(8)).toMatchObject({ release: 12 });
+  expect(await oldestAfter(8)).toMatchObject({ release: 13 });
 });

@@ -92,7 +92,7 @@ describe('hosts that name no release', () => {
   const REFUSAL = {
     code: 'SETUP',
     message: expect.stringContaining(
-      'each host of cluster "dev" runs Troupe 0.10.0 or older, and 0.12 runs only',
+      'each host of cluster "dev" runs Troupe 0.11.0 or older, and 0.13 runs only',
     ),
   };
   const serveAccess = () =>
