@@ -1,57 +1,26 @@
 // The proxy through which isolated pods reach NATS. The node keeps their credentials, and gives them substitutes that
 // no server accepts, so they cannot avoid it. Each connection of a pod has its own to a server, with that pod's
 // credential. The server therefore still enforces permissions, expiry and revocation.
-import { type KeyObject, verify } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { lineOf } from '../../../messaging/nats/frames.ts';
-import { ProtocolError } from '../../../messaging/nats/scanner.ts';
-import {
-  applicationJwt,
-  claimsIn,
-  credsText,
-  readCreds,
-  userKeysFromSeed,
-} from '../../../messaging/nats/trust.ts';
-import { derivedSeed, privateKeyOf, signNonce } from '../../../messaging/nats/user-key.ts';
 import { isWebSocketUrl } from '../../../messaging/nats/websocket.ts';
-import { orElse } from '../../../schemas/errors.ts';
 import type { PodCredential } from '../../../schemas/protocols/nats-identity.ts';
 import type { PodTraffic } from '../../../schemas/protocols/nats-traffic.ts';
 import { closeAccepted } from '../nats-connections.ts';
-import { Connection, close, errorLine, type Login } from './connection.ts';
+import { Connection, close, errorLine } from './connection.ts';
 import { PodRecord } from './pod-record.ts';
-import { type Grant, patternOf } from './rules.ts';
 import { dialServer, type Servers, type Upstream } from './upstream.ts';
+import { Users } from './users.ts';
 
-const CONNECT_OPTIONS = [
-  'verbose',
-  'pedantic',
-  'name',
-  'lang',
-  'version',
-  'protocol',
-  'echo',
-  'headers',
-  'no_responders',
-];
 /** The pod's side has no TLS, and its client must not try the servers' own addresses. */
 const HIDDEN_INFO = /^tls_|connect_urls$/;
 /** A program opens its subscriptions in a burst. */
 const CHANGE_DELAY_MS = 20;
 
-interface User {
-  readonly pod: string;
-  readonly grant: Grant;
-  readonly jwt: string;
-  readonly key: KeyObject;
-  readonly substituteKey: KeyObject;
-}
-
 export class IsolationProxy {
   /** Called soon after `isOpen` has changed for one of the pod's subscriptions or consumers. */
   onSubscribed: (pod: string) => void = () => {};
-  /** By the public key of the substitute. */
-  private readonly users = new Map<string, User>();
+  private readonly users = new Users();
   /** By pod. */
   private readonly records = new Map<string, PodRecord>();
   /** By the pod's socket. */
@@ -104,21 +73,15 @@ export class IsolationProxy {
   }
 
   /** Replaces the pod's previous credential, and resolves to the substitute, without servers. */
-  async admit(pod: string, credential: PodCredential): Promise<Omit<PodCredential, 'servers'>> {
-    const { inboxPrefix, lifetimeMs, actors } = credential;
-    this.forgetUsers(pod);
+  admit(pod: string, credential: PodCredential): Promise<Omit<PodCredential, 'servers'>> {
     this.setServers(credential);
     if (!this.records.has(pod)) this.records.set(pod, new PodRecord(() => this.noteChange(pod)));
-    const [creds, forActors] = await Promise.all([
-      this.add(pod, credential, false),
-      actors && this.add(pod, actors, true),
-    ]);
-    return { creds, inboxPrefix, lifetimeMs, actors: actors && { ...actors, creds: forActors! } };
+    return this.users.admit(pod, credential);
   }
 
   /** The pod can no longer connect, and its counts are gone. */
   release(pod: string): void {
-    this.forgetUsers(pod);
+    this.users.forget(pod);
     this.records.delete(pod);
   }
 
@@ -139,16 +102,12 @@ export class IsolationProxy {
     const connection: Connection = new Connection(socket, upstream, {
       greeting: (info) => this.greeting(info),
       logIn: (options) => {
-        const { pod, ...login } = this.logIn(options, String(upstream.info.nonce));
+        const { pod, ...login } = this.users.logIn(options, String(upstream.info.nonce));
         this.logins.set(socket, { pod, at: Date.now(), connection });
-        return login;
+        return { ...login, record: this.records.get(pod)! };
       },
     });
     socket.on('close', () => this.logins.delete(socket));
-  }
-
-  private forgetUsers(pod: string): void {
-    for (const [publicKey, user] of this.users) if (user.pod === pod) this.users.delete(publicKey);
   }
 
   private noteChange(pod: string): void {
@@ -159,50 +118,6 @@ export class IsolationProxy {
       if (this.records.has(pod)) this.onSubscribed(pod);
     };
     setTimeout(notify, CHANGE_DELAY_MS).unref();
-  }
-
-  /** The substitute's key derives from the real one, so it stays valid across renewals and restarts of the agent. */
-  private async add(
-    pod: string,
-    { creds, inboxPrefix }: Pick<PodCredential, 'creds' | 'inboxPrefix'>,
-    isInboxOnly: boolean,
-  ): Promise<string> {
-    const { jwt, seed, name, account, expiresAt } = readCreds(creds, "the pod's credential");
-    const { publicKey, seed: substitute } = userKeysFromSeed(
-      derivedSeed('U', seed, `substitute ${account}`),
-      name,
-    );
-    const { pub, sub } = claimsIn(jwt).nats;
-    this.users.set(publicKey, {
-      pod,
-      grant: {
-        inbox: `${inboxPrefix}.`,
-        publish: patternOf(pub?.allow),
-        subscribe: patternOf(sub?.allow),
-        isInboxOnly,
-      },
-      jwt,
-      key: privateKeyOf(seed),
-      substituteKey: privateKeyOf(substitute),
-    });
-    const permissions = { publish: [`${inboxPrefix}.>`], subscribe: [`${inboxPrefix}.>`] };
-    const untrusted = { account, seed: derivedSeed('A', substitute, 'issuer') };
-    return credsText(
-      await applicationJwt(untrusted, { name, publicKey, permissions, expiresAt }),
-      substitute,
-    );
-  }
-
-  private logIn(options: Record<string, unknown>, nonce: string): Login & { pod: string } {
-    const user = orElse(undefined, () => this.users.get(claimsIn(String(options.jwt)).sub));
-    if (
-      !user ||
-      !verify(null, Buffer.from(nonce), user.substituteKey, Buffer.from(String(options.sig), 'base64'))
-    )
-      throw new ProtocolError('Authorization Violation');
-    const kept = Object.fromEntries(CONNECT_OPTIONS.map((name) => [name, options[name]]));
-    const line = lineOf('CONNECT', { ...kept, jwt: user.jwt, sig: signNonce(user.key, nonce) });
-    return { pod: user.pod, record: this.records.get(user.pod)!, grant: user.grant, line };
   }
 
   private greeting(info: Upstream['info']): Buffer {
