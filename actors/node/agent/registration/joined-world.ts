@@ -5,10 +5,10 @@ import { AwaitedBus } from '../../../../messaging/awaited-bus.ts';
 import type { Clock, Store, World } from '../../../../messaging/ports.ts';
 import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
+import { OLDEST_PEER, olderProcessText } from '../../../../schemas/version.ts';
 import type { ClusterShape } from '../../../resources/index.ts';
 import type { Files } from '../../ports/computer.ts';
 import { fetchClusterShape } from './cluster-shape.ts';
-import { refuseOlderHosts } from './host-release.ts';
 
 /** Longer than an available host needs to reply. */
 const FALLBACK_TIMEOUT_MS = 3_000;
@@ -47,6 +47,8 @@ export async function joinWorld(options: JoiningOptions): Promise<JoinedWorld | 
   const known = stored?.cluster === cluster ? stored : undefined;
   const fetching = connecting.then(async (one) => {
     const answer = await fetchClusterShape({ bus: one.bus, clock }, cluster, node, signal);
+    if (answer && (answer.troupe ?? 0) < OLDEST_PEER)
+      throw new TroupeError('SETUP', olderProcessText(`a host of cluster "${cluster}"`));
     const text = JSON.stringify({ ...answer, cluster, troupe: undefined });
     if (answer && text !== JSON.stringify(known))
       await files.write(SHAPE_FILE, new TextEncoder().encode(text));
@@ -54,14 +56,10 @@ export async function joinWorld(options: JoiningOptions): Promise<JoinedWorld | 
   });
   const shape =
     known === undefined ? await withWarnings(options, fetching) : await withFallback(clock, fetching, known);
-  const checkHosts = async () =>
-    refuseOlderHosts({ bus: (await connecting).bus, clock }, cluster, node, signal);
-  if (shape && shape !== known && shape.troupe === undefined) await checkHosts();
   if (shape === undefined || signal.aborted) return undefined;
   const { shards } = shape;
   const podNetwork = podNetworkOf(shape);
-  const refused = fetching.then(async (answer = shape) => {
-    if (answer !== shape && answer.troupe === undefined) await checkHosts();
+  const refused = fetching.then((answer = shape) => {
     const changed = (what: string) => new TroupeError('CONFLICT', `cluster "${cluster}" has ${what}`);
     if (answer.shards !== shards) throw changed(`${answer.shards} shards now, not ${shards}`);
     if (podNetworkOf(answer) !== podNetwork)

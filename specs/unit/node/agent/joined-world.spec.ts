@@ -12,7 +12,7 @@ import {
 import type { Store } from '../../../../messaging/ports.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { silentTrace } from '../../../../messaging/system/index.ts';
-import { RELEASE } from '../../../../schemas/version.ts';
+import { OLDEST_PEER, RELEASE } from '../../../../schemas/version.ts';
 
 let clock: ManualClock;
 let network: MemoryNetwork;
@@ -88,25 +88,21 @@ test('the first start logs that it waits, until a host replies', async () => {
   expect(logged).toEqual(Array(2).fill(expect.stringContaining('no host has replied yet')));
 });
 
-describe('hosts that name no release', () => {
+describe('hosts of earlier releases', () => {
   const REFUSAL = {
     code: 'SETUP',
     message: expect.stringContaining(
-      'each host of cluster "dev" runs Troupe 0.11.0 or older, and 0.13 runs only',
+      'a host of cluster "dev" runs Troupe 0.11.0 or older, and 0.13 runs only',
     ),
   };
-  const serveAccess = () =>
-    network
-      .bus('host')
-      .subscribe(subjectsOf('dev').fromNodes.access, (message) => message.respond(encode({})));
 
-  test('those of 0.10 are refused before the agent starts, also with stored settings', async () => {
+  test('those of 0.11 are refused before the agent starts, also with stored settings', async () => {
     host(16, {});
     for (const _ of ['first', 'later'])
       await expect(clock.until(join(Promise.resolve()))).rejects.toMatchObject(REFUSAL);
   });
 
-  test('those of 0.10 are refused if they answer after the agent has started', async () => {
+  test('those of 0.11 are refused if they answer after the agent has started', async () => {
     const current = host(16);
     await clock.until(join(Promise.resolve()));
     current.unsubscribe();
@@ -116,13 +112,8 @@ describe('hosts that name no release', () => {
     await expect(clock.until(started.refused)).rejects.toMatchObject(REFUSAL);
   });
 
-  test.each([
-    ['serves access checks', 0, () => serveAccess()],
-    ['is still starting', 5_000, () => serveAccess()],
-    ['stops while it starts', 5_000, (shape: ReturnType<typeof host>) => shape.unsubscribe()],
-  ])('one of 0.11 is accepted if it %s', async (_, afterMs, change) => {
-    const shape = host(16, {});
-    clock.after(afterMs, () => change(shape));
+  test('one of the last release is accepted', async () => {
+    host(16, { troupe: OLDEST_PEER });
     const joined = (await clock.until(join(Promise.resolve())))!;
     const errors: unknown[] = [];
     joined.refused.catch((error) => errors.push(error));
