@@ -119,6 +119,7 @@ export {
 export { isPresenceEvent, membersOf, type PresenceEvents } from './record/stored-members.ts';
 export { bytesOf } from './record/stored-outbox.ts';
 export { withCondition } from './record/stored-stuck.ts';
+export { releasesIn } from './releases/kind-releases.ts';
 export { followRollbacks, withMoves } from './releases/rollback.ts';
 export type { Rerouted, RerouteRequest } from './subscriptions/rerouting.ts';
 export { checkSubscriptions, isCatchingUp, startSubscriptions } from './subscriptions/subscriber.ts';
@@ -140,6 +141,14 @@ export { unmatchedInvokes } from './upgrades/possible-states.ts';
 export { checkPlaceholders, PLACEHOLDER } from './upgrades/printed-upgrades.ts';
 export { renameInvokes, renameTimers } from './upgrades/rename-invokes.ts';
 export { renameStates } from './upgrades/rename-states.ts';
+export {
+  checkNames,
+  type Divergence,
+  divergences,
+  firstDifference,
+  namesOf,
+  UPGRADE_NAME,
+} from './upgrades/upgrade-names.ts';
 export { reachableStates } from './visits/reachable.ts';
 export { checkUntil, reachedIn } from './visits/visits.ts';
 export { counted, storedWaits } from './waits/stored-waits.ts';

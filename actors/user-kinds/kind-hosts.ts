@@ -6,6 +6,7 @@ import { idOfKey } from '../../messaging/identity.ts';
 import { type Consumers, jetStreamOf } from '../../messaging/jetstream.ts';
 import { exponential, retry } from '../../messaging/retry.ts';
 import { isUnanswered } from '../../messaging/start-up.ts';
+import { definitionKind } from '../../schemas/custom/definition.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { groupOf } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -13,7 +14,10 @@ import { registerCustomKinds } from '../cluster/definitions/registration.ts';
 import {
   asDurable,
   checkSubscriptions,
+  divergences,
   followRollbacks,
+  namesOf,
+  releasesIn,
   startPresence,
   startSubscriptions,
 } from '../machines/index.ts';
@@ -114,6 +118,7 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
       host.peers.ofCluster =
         service?.oldestRelease ?? (kernel && (() => kernel.peers.oldest(definition.kind.plural)));
       followRollbacks(host, definition);
+      stopIfReplaced(host, definition);
       publishInEachEpoch(host, definition);
       if (service) wakeLateArrivals(host);
     };
@@ -184,6 +189,29 @@ function wakeLateArrivals(host: Host): void {
     [host.hostedKind!],
   );
   host.stopped.addEventListener('abort', unsubscribe);
+}
+
+/**
+ * After a rollback, another entry of `upgrades` can take the position of one of this release. A replica that is still
+ * running, or was frozen, would then misread the records.
+ */
+function stopIfReplaced(host: Host, definition: DurableKind): void {
+  const { view, world, stopped } = host;
+  const check = () => {
+    const releases = releasesIn(view, definition);
+    // A view that lags shows the releases that this one has replaced, and does not list this one.
+    const isListed = releases.started.some(({ id }) => id === definition.announced().id);
+    if (!isListed || divergences(namesOf(definition), releases).length === 0) return;
+    const fields = { kind: definition.kind.kind };
+    world.trace.log(
+      'error',
+      'stopped hosting a kind, because a release with other upgrades has started',
+      fields,
+    );
+    host.crash();
+  };
+  stopped.addEventListener('abort', view.onChange(check, [definitionKind.plural]));
+  check();
 }
 
 /** A store that went back may lack the kind, or have an earlier release of it. */

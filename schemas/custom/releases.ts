@@ -15,12 +15,14 @@ const FORMAT_MARK = 'format-5';
 export const QUERY_HASH = '6eb105e4';
 
 export interface StartedRelease {
-  /** Unlike the digest, it also covers the handlers. Replicas announce it in their heartbeats. */
+  /** Unlike the digest, it also covers the handlers and the names of `upgrades`. Replicas announce it in their heartbeats. */
   readonly id: string;
   /** The digest that its records have. */
   readonly digest: string;
   /** Its record version. */
   readonly version: number;
+  /** The names of its `upgrades`, without those that a later release has replaced. Absent before Troupe 0.13.0. */
+  readonly upgrades?: readonly string[];
   /** By event type, a hash of where the machine handles it. */
   readonly handlers: Readonly<Record<string, string>>;
   /** Increases whenever a release starts after another one. */

@@ -305,7 +305,7 @@ describe('explore', () => {
     };
     const app = (downFactor: number) => ({
       from: release(1, []),
-      kinds: release(1_024, [{ up: scaled(1_024), down: scaled(downFactor) }]),
+      kinds: release(1_024, [{ name: 'scale', up: scaled(1_024), down: scaled(downFactor) }]),
       events: { Door: ['push'] },
       atRest: ({ actors }: any) => actors('Door').every(({ context }: any) => context.count < 1_024 ** 2),
     });

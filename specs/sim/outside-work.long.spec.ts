@@ -156,7 +156,7 @@ describe('deploy', () => {
       for (const { input } of Object.values<any>(record.actor.machine?.actors ?? {})) inputs.add(input);
       return record;
     };
-    const definitions = [order({ options: { machine, upgrades: [{ up: see, down: see }] } })];
+    const definitions = [order({ options: { machine, upgrades: [{ name: 'see', up: see, down: see }] } })];
     const steps = [deploy, { type: 'apply', objects: [ORDER] }, CONFIRM] as any;
     const faults = [{ type: 'invocation-delay', delay: '2s', at: '0s', duration: '30s' } as const];
     const code = { definitions, releases: { next: [order({ options: { machine } })] } };

@@ -2,4 +2,4 @@
 // version, whose upgrade and downgrade change nothing.
 const { Pod } = await import(new URL('../../dist/actors/pod/actor.js', import.meta.url));
 const same = (record) => record;
-Object.assign(Pod, { upgrades: [{ up: same, down: same }] });
+Object.assign(Pod, { upgrades: [{ name: 'same', up: same, down: same }] });

@@ -18,7 +18,7 @@ const Task = defineKind({ kind: 'Task', machine });
 const Later = defineKind({
   kind: 'Task',
   machine,
-  upgrades: [{ up, down: (record) => record }],
+  upgrades: [{ name: 'convert', up, down: (record) => record }],
   publicContext: ({ context }) => context,
 });
 

@@ -214,7 +214,7 @@ test('an export right after a deploy has the upgraded state', async () => {
   const first = await serve({ nats: nats.url, kinds: [Before], logger });
   await Promise.all(range(200).map((at) => first.actor(Before, `p${at}`).send({ type: 'touch' })));
   await first.close();
-  const InCents = priceOf({ upgrades: [{ up: scaled(100), down: scaled(0.01) }] });
+  const InCents = priceOf({ upgrades: [{ name: 'cents', up: scaled(100), down: scaled(0.01) }] });
   await using _app = await serve({ nats: nats.url, kinds: [InCents], logger });
   const { stdout } = await troupe(['actor', 'export', 'prices'], undefined, { TROUPE_SERVER: nats.url });
   expect(stdout.match(/"version":2,"state":\{\},"context":\{"amount":200\}/g)).toHaveLength(200);

@@ -20,16 +20,16 @@ const wrapped = new WeakMap<RecordUpgrade, RecordUpgrade>();
 
 /** Wraps the entry of a user's `upgrades` that has this index. Errors: `INVALID`. */
 export function keepingValues(upgrade: RecordUpgrade, index: number): RecordUpgrade {
-  const { up, down } = upgrade;
+  const { name, up, down } = upgrade;
   checkPlaceholders(upgrade, `upgrades[${index}]`);
-  // COMPAT(0.4.0): its upgrades can lack `down`.
-  if (typeof down !== 'function') return upgrade;
   const wrapper: RecordUpgrade = {
+    name,
     up(older) {
       const kept = outboxOf(older)?.kept?.[index];
       if (!kept) return up(older);
       const newer = up(withKept(older, index, []));
-      return withContexts(newer, kept.reduce(withValue, contextsOf(newer)));
+      const own = kept.filter(({ by = name }) => by === name);
+      return withContexts(newer, own.reduce(withValue, contextsOf(newer)));
     },
     down(newer) {
       // The functions may modify their argument.
@@ -37,7 +37,8 @@ export function keepingValues(upgrade: RecordUpgrade, index: number): RecordUpgr
       const older = down(newer);
       // The next load reports an `up` that throws.
       const derived = orElse(context, () => contextsOf(up(copyOf(older))));
-      return withKept(older, index, lostValues(context, derived, []));
+      const lost = lostValues(context, derived, []).map((value) => ({ ...value, by: name }));
+      return withKept(older, index, lost);
     },
   };
   wrapped.set(wrapper, upgrade);

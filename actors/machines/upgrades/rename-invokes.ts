@@ -7,6 +7,7 @@ import { ROOT } from '../record/stored-machine.ts';
 import { invokeKey } from '../xstate/declarations.ts';
 import { AFTER, RENAMED } from './former-machine.ts';
 import { pathsIn, renamingsOf, withRenamings } from './renamings.ts';
+import { derivedName } from './upgrade-names.ts';
 
 interface RenameInvokesOptions {
   /** The names belong to the child machine with this name in `setup({ actors })`. Default: the kind's machine. */
@@ -37,7 +38,11 @@ export function renameInvokes(
     const noted = withMatches(record, to, to === down, options);
     return options.state === undefined ? renamed(noted, to, inverse, options.actor) : noted;
   };
-  return { up: (record) => rename(record, up, down), down: (record) => rename(record, down, up) };
+  return {
+    name: derivedName('renameInvokes', ids, { actor: options.actor, state: options.state }),
+    up: (record) => rename(record, up, down),
+    down: (record) => rename(record, down, up),
+  };
 }
 
 /**
@@ -60,6 +65,7 @@ export function renameTimers(
       `renameTimers: "${other}" does not have the form ${AFTER}DELAY.STATE_ID`,
     );
   return {
+    name: derivedName('renameTimers', ids, { actor: options.actor, state: options.state }),
     up: (record) => withMatches(record, up, false, options),
     down: (record) => withMatches(record, down, true, options),
   };

@@ -10,6 +10,7 @@ import type {
 } from '../../runtime/index.ts';
 import { stateOf } from '../record/stored-machine.ts';
 import { pathsIn, renamingsOf, withRenamings } from './renamings.ts';
+import { derivedName } from './upgrade-names.ts';
 
 /**
  * New state by former state, each as a path such as `shipping.packed`. A function chooses it from the context. The
@@ -47,6 +48,7 @@ export function renameStates<Context>(options: Renaming<Context>): RecordUpgrade
   checkDefinition(RENAME_STATES_OPTIONS, options, 'renameStates');
   const { up, down, added = [], actor: src } = options;
   return {
+    name: derivedName('renameStates', up, { actor: src }),
     up: (record) => renamed(record, up, src),
     down(record) {
       const { object, actor } = renamed(record, down, src);

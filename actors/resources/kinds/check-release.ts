@@ -39,6 +39,7 @@ import type { ActorDefinition, DurableKind } from '../definition/definition.ts';
 import { indexRules } from '../index-rules.ts';
 import { fieldProblems } from './check-fields.ts';
 import { BATCH, type CheckHost, checkMethods, type StartingReplica } from './check-methods.ts';
+import { checkUpgrades } from './check-upgrades.ts';
 import { MAX_PROBLEMS, ProblemList } from './problem-list.ts';
 import { publishedRelease } from './published-release.ts';
 
@@ -57,6 +58,7 @@ export async function checkRelease(
   const stored = host.view.get(keyOf(id))?.record.object;
   const releases = releasesOf(stored);
   const { checked: last, started } = releases;
+  await checkUpgrades(definition, releases, host);
   const own = publishedRelease(definition, releases, host.world.clock.now());
   const isChecked = last?.digest === own.digest && started.every(({ version }) => version <= own.version);
   const isHosted = stored?.metadata.annotations?.[HOSTED];

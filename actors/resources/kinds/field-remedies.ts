@@ -30,10 +30,15 @@ export type FieldChange = Replacement | NewType;
 type Statements = readonly [string, string];
 
 const MAX_LISTED = 5;
-const KEEP = 'append to `upgrades` the entry `{ up: (record) => record, down: (record) => record }`';
 
-export function problemText(change: FieldChange, { handlers }: Pick<DurableDefinition, 'handlers'>): string {
-  const entry = entryFor(change, !!handlers);
+export function problemText(
+  change: FieldChange,
+  { handlers, upgrades = [] }: Pick<DurableDefinition, 'handlers' | 'upgrades'>,
+): string {
+  const { path } = 'from' in change ? change.field : change.added[0]!;
+  const name = JSON.stringify(`${upgrades.length + 1}-${path.slice(-60)}`);
+  const keep = `append to \`upgrades\` the entry \`{ name: ${name}, up: (record) => record, down: (record) => record }\``;
+  const entry = entryFor(change, name, !!handlers);
   const append =
     `append to \`upgrades\` the entry \`${entry}\`` +
     (entry.includes(PLACEHOLDER) ? `, and replace each ${PLACEHOLDER} by the value for that field` : '');
@@ -41,12 +46,12 @@ export function problemText(change: FieldChange, { handlers }: Pick<DurableDefin
     const { field, from, to } = change;
     return change.isInferred
       ? `the field ${listed([field])} is stored as ${from}, and its initial value is ${to}; ` +
-          `if its type has not changed, ${KEEP}; otherwise ${append}`
+          `if its type has not changed, ${keep}; otherwise ${append}`
       : `the field ${listed([field])} has changed its type from ${from} to ${to}; ${append}`;
   }
   const problem = `it has ${listed(change.added)} in place of ${listed(change.removed)}`;
   return change.mayBeEntries
-    ? `${problem}; if no value has moved, as when the initial entries of a map change, ${KEEP}; otherwise ${append}`
+    ? `${problem}; if no value has moved, as when the initial entries of a map change, ${keep}; otherwise ${append}`
     : `${problem}; if the fields are unrelated, use two releases; otherwise ${append}`;
 }
 
@@ -55,14 +60,14 @@ export function isTextOfNumber(text: unknown): boolean {
   return JSON.stringify(Number(text) || 0) === text;
 }
 
-function entryFor(change: FieldChange, isState: boolean): string {
+function entryFor(change: FieldChange, name: string, isState: boolean): string {
   const { owner } = 'from' in change ? change.field : change.added[0]!;
   const root = isState ? 'state' : owner ? 'child.context' : 'record.actor.context';
   const statements = 'from' in change ? conversions(change, root) : replacements(change, root);
   const [up, down] = statements.map((body) =>
     isState ? `(state) => { ${body} return state; }` : onRecord(body, owner),
   );
-  const entry = `{ up: ${up}, down: ${down} }`;
+  const entry = `{ name: ${name}, up: ${up}, down: ${down} }`;
   return isState ? `upgradeState(${entry})` : entry;
 }
 

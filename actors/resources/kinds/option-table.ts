@@ -20,6 +20,7 @@ import {
   when,
 } from '../../../schemas/options.ts';
 import type { PresenceEvents, StreamSubscription } from '../../machines/index.ts';
+import { UPGRADE_NAME } from '../../machines/index.ts';
 import type { ActorLimits, RecordUpgrade } from '../../runtime/index.ts';
 import type { RequestIdOptions } from './request-ids.ts';
 import { OPERATIONS, type UserAdmission, type UserScale } from './user-admission.ts';
@@ -58,7 +59,11 @@ const LIMITS = fields<ActorLimits>({
   intensity: atLeast(0),
   periodMs: atLeast(0),
 });
-const UPGRADE = fields<RecordUpgrade>({ up: mandatory(callback), down: mandatory(callback) });
+const UPGRADE = fields<RecordUpgrade>({
+  name: UPGRADE_NAME,
+  up: mandatory(callback),
+  down: mandatory(callback),
+});
 const CONCURRENCY = fields({ total: limit, actors: byName(limit), releaseWhileWaiting: ofType('boolean') });
 
 export const KIND_OPTIONS = fields<Options>({

@@ -13,9 +13,11 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import {
   type Charts,
   type DurableDefinition,
+  firstDifference,
   handlersOf,
   invokesOf,
   MAX_PATH_BYTES,
+  namesOf,
   nodesOf,
   OPEN,
   outlineOf,
@@ -38,7 +40,7 @@ const MAX_OUTLINE_BYTES = 128 * 1024;
 type Announced = DurableKind['announced'];
 
 export function announcedRelease(
-  { replies, subscribes }: Options,
+  { replies, subscribes, upgrades }: Options,
   crd: KubeObject,
   charts: Charts,
   digest: () => string,
@@ -48,7 +50,8 @@ export function announcedRelease(
     if (announced) return announced;
     const queries = Object.fromEntries(Object.keys(replies ?? {}).map((type) => [type, REPLY]));
     const handlers = handlersOf(charts, { ...queries, [WRITES]: crd.spec, [STREAMS]: subscribes });
-    announced = { id: sha256(JSON.stringify([digest(), handlers])).slice(0, 12), handlers };
+    const identity = [digest(), handlers, ...namesOf({ upgrades })];
+    announced = { id: sha256(JSON.stringify(identity)).slice(0, 12), handlers };
     return announced;
   };
 }
@@ -61,7 +64,8 @@ export function publishedRelease(
 ): CheckedRelease {
   const { id, handlers } = definition.announced();
   const [digest, version] = [definition.release(), newestVersion(definition)];
-  const former = startedReleases({ checked: last, started });
+  const upgrades = namesOf(definition);
+  const former = startedReleases({ checked: last, started }).map((one) => withoutReplaced(one, upgrades));
   const [latest] = latestFirst({ started: former });
   const { charts } = definition.stepper;
   const outline = charts.all.map((chart) => outlineOf(charts, chart));
@@ -78,7 +82,7 @@ export function publishedRelease(
     };
   const replaced = { activeAt: nowMs, outline: latestOutline({ checked: last, started }) };
   const serial = Math.max(latest?.serial ?? 0, rollback?.serial ?? 0) + 1;
-  const own = { id, digest, version, handlers, serial, activeAt: nowMs, outline, schedules };
+  const own = { id, digest, version, upgrades, handlers, serial, activeAt: nowMs, outline, schedules };
   const all = former.map((one) => (one.id === id ? own : one === latest ? { ...one, ...replaced } : one));
   if (!all.includes(own)) all.push(own);
   const kept = latestFirst({ started: all }).slice(0, MAX_RELEASES);
@@ -98,6 +102,12 @@ export function publishedRelease(
     releases: withinLimit(all.filter((one) => kept.includes(one))),
     ...(formerMethods.length > 0 && { formerMethods: formerMethods.slice(-MAX_FORMER_METHODS) }),
   };
+}
+
+/** After a rollback, `names` can have other entries in the place of those that were undone. */
+function withoutReplaced(release: StartedRelease, names: readonly string[]): StartedRelease {
+  const { upgrades } = release;
+  return upgrades ? { ...release, upgrades: upgrades.slice(0, firstDifference(upgrades, names)) } : release;
 }
 
 /** Identifies the names of a release's mutations and handlers. */

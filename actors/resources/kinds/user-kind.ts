@@ -16,6 +16,7 @@ import { selectorOf } from '../../../schemas/selector.ts';
 import {
   type Charts,
   checkedSubscriptions,
+  checkNames,
   DELETE_SELF,
   DeclaredFields,
   dataUseOf,
@@ -25,6 +26,7 @@ import {
   keepingValues,
   type Layout,
   lifecycleOf,
+  namesOf,
   nodesOf,
   type PerformEffect,
   PLAIN_LAYOUT,
@@ -55,6 +57,7 @@ export const HANDLERS: unique symbol = Symbol('handlers');
 /** Errors: `INVALID`. */
 export function fromUserOptions(options: Options & { readonly [HANDLERS]?: HandlersDefinition }) {
   checkDefinition(KIND_OPTIONS, options, options?.kind ?? 'defineKind');
+  checkNames(namesOf(options), options.kind);
   const { kind, spec, events, upgrades, limits, [HANDLERS]: handlers } = options;
   const refuse = (text: string) => new TroupeError('INVALID', `${kind}: ${text}`);
   const resolve = (related: RelatedKind) => relatedKindOf(related, refuse);

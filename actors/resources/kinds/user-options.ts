@@ -256,8 +256,8 @@ export interface UserKindOptions<
   /** `troupe get` shows these columns, and reads each from its JSONPath. By default, it shows the phase. */
   readonly columns?: readonly { readonly name: string; readonly path: string; readonly wide?: boolean }[];
   /**
-   * These migrations, oldest first, convert the actors that earlier releases have stored. Each needs `down` for a
-   * rolling update or a rollback, in which older code reads the actors. Default: none.
+   * These migrations, oldest first, convert the actors that earlier releases have stored. Each has a `name`, an `up`,
+   * and a `down` for a rolling update or a rollback. Only append to the list. Default: none.
    */
   readonly upgrades?: readonly RecordUpgrade[];
   /** These limits apply to each actor. One that you omit keeps its default. */

@@ -1,11 +1,13 @@
 // `upgradeState`: an entry of `upgrades` that converts the state of a kind from `defineHandlers`.
 
-import { checkPlaceholders, fromJson, toJson } from '../../../actors/machines/index.ts';
+import { checkPlaceholders, fromJson, toJson, UPGRADE_NAME } from '../../../actors/machines/index.ts';
 import type { RecordUpgrade } from '../../../actors/runtime/index.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
 import { checkDefinition, fields, mandatory, ofType } from '../../../schemas/options.ts';
 
 interface StateUpgrade<Former, Next> {
+  /** Identifies the entry in every later release, so it never changes. */
+  readonly name: string;
   /** This pure function gets the state of the earlier release, and returns that of this one. */
   readonly up: (state: Former) => Next;
   /** Converts the state back, so that the earlier release can read it during a deploy and after a rollback. */
@@ -13,6 +15,7 @@ interface StateUpgrade<Former, Next> {
 }
 
 export const UPGRADE_STATE_OPTIONS = fields<StateUpgrade<object, object>>({
+  name: UPGRADE_NAME,
   up: mandatory(ofType('function')),
   down: mandatory(ofType('function')),
 });
@@ -23,6 +26,7 @@ export const UPGRADE_STATE_OPTIONS = fields<StateUpgrade<object, object>>({
  *
  * @example
  * const centsToTotal = upgradeState({
+ *   name: 'cents-to-total',
  *   up: ({ cents, ...others }: { cents: number }) => ({ ...others, total: cents }),
  *   down: ({ total, ...others }) => ({ ...others, cents: total }),
  * });
@@ -33,7 +37,7 @@ export function upgradeState<Former extends object = any, Next extends object = 
 ): RecordUpgrade {
   checkDefinition(UPGRADE_STATE_OPTIONS, options, 'upgradeState');
   checkPlaceholders(options, 'upgradeState');
-  return { up: onState('up', options.up), down: onState('down', options.down) };
+  return { name: options.name, up: onState('up', options.up), down: onState('down', options.down) };
 }
 
 function onState<State>(name: string, convert: (state: State) => object): RecordUpgrade['up'] {

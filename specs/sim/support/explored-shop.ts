@@ -131,7 +131,7 @@ function kindsOf(charge: (who: string, key?: string) => Promise<void>, bug?: Sho
     upgrades:
       isEarlier || bug === 'no upgrade'
         ? []
-        : [{ up: withCart(cartOf), down: withCart((cart) => cart.lines[0]) }],
+        : [{ name: 'cart', up: withCart(cartOf), down: withCart((cart) => cart.lines[0]) }],
   });
   return [Order, Stock];
 }

@@ -155,7 +155,11 @@ export function jobOf(program: Program) {
     };
   }
 
-  const common = program.optionsOf('Job', ({ up, down }) => ({ up: onContext(up), down: onContext(down) }));
+  const common = program.optionsOf('Job', ({ name, up, down }) => ({
+    name,
+    up: onContext(up),
+    down: onContext(down),
+  }));
   const renaming = { up: { charging: 'billing' }, down: { billing: 'charging' } };
   const options = {
     ...common,

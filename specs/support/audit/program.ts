@@ -95,7 +95,10 @@ export class Program {
   }
 
   /** The options that both kinds have. `upgradeOf` makes an upgrade of records from one of states. */
-  optionsOf(kind: KindName, upgradeOf: (change: Record<'up' | 'down', (state: any) => object>) => unknown) {
+  optionsOf(
+    kind: KindName,
+    upgradeOf: (change: { name: string } & Record<'up' | 'down', (state: any) => object>) => unknown,
+  ) {
     const up = ({ counts, ...state }: any) => ({ ...state, totals: counts });
     const down = ({ totals, added: _, ...state }: any) => ({ ...state, counts: totals });
     const tallyAs = (type: (value: unknown) => unknown) => (state: any) => ({
@@ -103,8 +106,10 @@ export class Program {
       tally: type(state.tally),
     });
     const upgrades = [
-      ...(this.hasChanged('upgrade') ? [{ up, down }] : []),
-      ...(this.hasChanged('changed type') ? [{ up: tallyAs(String), down: tallyAs(Number) }] : []),
+      ...(this.hasChanged('upgrade') ? [{ name: 'totals', up, down }] : []),
+      ...(this.hasChanged('changed type')
+        ? [{ name: 'tally', up: tallyAs(String), down: tallyAs(Number) }]
+        : []),
     ];
     const subject = `work.${kind}.${this.hasChanged('wider subject') ? '>' : '*'}`;
     const cron = ({ state, context }: any) => ((state ?? context).schedule ? '* * * * *' : undefined);

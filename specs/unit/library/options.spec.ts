@@ -74,12 +74,12 @@ test.each<[object, string]>([
   [{ schema: {} }, 'unknown option "schema"'],
   [{ status: 'phase' }, 'status must be a function'],
   [{ upgrades: { up: same, down: same } }, 'upgrades must be an array'],
-  [{ upgrades: [same] }, 'upgrades[0] must be an object with the fields up, down'],
+  [{ upgrades: [same] }, 'upgrades[0] must be an object with the fields name, up, down'],
   [{ limits: { mailbox: 0 } }, 'limits.mailbox must be a number of at least 1'],
   [{ watches: [{ selector: same }] }, 'watches[0].kind must be'],
   [{ limits: { idle: 1 } }, 'unknown option "limits.idle"'],
   [{ expireAfter: [] }, 'expireAfter must'],
-  [{ upgrades: [{ up: same }] }, 'upgrades[0].down must be a function'],
+  [{ upgrades: [{ name: 'same', up: same }] }, 'upgrades[0].down must be a function'],
   [{ columns: [{ name: 'A', path: '.spec.a', type: 'date' }] }, 'columns[0]: unknown option "type"'],
 ])('defineKind refuses %j', (options, text) => {
   const message = expect.stringContaining(`Lamp: ${text}`);

@@ -45,7 +45,9 @@ const SORTS = {
 };
 
 const REFUSED = 'a refusal';
-const HARMLESS = '{ up: (record) => record, down: (record) => record }';
+const HARMLESS = expect.stringMatching(
+  /^\{ name: "[^"]+", up: \(record\) => record, down: \(record\) => record \}$/,
+);
 
 /** The initial and the stored fields, the new initial fields, and the result. */
 type Deploy = [before: object, stored: object, after: object, expected: object | typeof REFUSED];
@@ -173,7 +175,7 @@ describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
   test('a release whose `down` throws is refused', async () => {
     const { apply, deploy } = await start({ cents: 0 });
     await apply();
-    const upgrade = pasted('{ up: (record) => record, down: (record) => convert(record) }');
+    const upgrade = pasted('{ name: "convert", up: (record) => record, down: (record) => convert(record) }');
     await expect(deploy({ cents: 0 }, [upgrade])).rejects.toThrow(/`down` .* convert is not defined/);
   });
 
@@ -188,7 +190,7 @@ describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
     await apply((data) => Object.assign(data.users, { ada: 2 }));
     const entries = entriesIn(await deploy(after).catch((error) => error));
     expect(entries).toEqual([HARMLESS, expect.stringContaining('TODO_VALUE')]);
-    await deploy(after, [pasted(HARMLESS)]);
+    await deploy(after, [pasted(entries[0]!)]);
     expect(await apply()).toEqual(expected);
   });
 

@@ -101,7 +101,9 @@ test('upgrades get the input and can change it, also in history', async () => {
     expect(record.actor).not.toHaveProperty('inputs');
     return copy;
   };
-  const upgrades = [{ up: change((old) => old.toUpperCase()), down: change((old) => old.toLowerCase()) }];
+  const upgrades = [
+    { name: 'capitals', up: change((old) => old.toUpperCase()), down: change((old) => old.toLowerCase()) },
+  ];
   await host.crash([defineKind({ kind: 'Thing', machine, upgrades })]);
   await tick(2);
   expect([inputs.at(-1).text, await places()]).toEqual([text.toUpperCase(), ['page']]);

@@ -30,7 +30,9 @@ test('an upgrade, a restarted invocation and an operator get whole values', asyn
   expect(await copies()).toBe(1);
   expect((await host.run<any>(actor.edit({}))).context).toEqual({ text, views: 0 });
   const up = jest.fn((record) => record);
-  await host.crash([defineKind({ kind: 'Thing', machine, upgrades: [{ up, down: (record) => record }] })]);
+  await host.crash([
+    defineKind({ kind: 'Thing', machine, upgrades: [{ name: 'convert', up, down: (record) => record }] }),
+  ]);
   const [[record]] = up.mock.calls as any;
   expect([Object.keys(record), record.actor.version, record.actor.context]).toEqual([
     ['object', 'actor'],

@@ -11,6 +11,7 @@ const recordOf = (state: object, actor = {}): any => ({
 
 test('upgradeState infers both types from `up`, and converts dates and sets', () => {
   const { up, down } = upgradeState({
+    name: 'convert',
     up: ({ at }: { at: Date }) => ({ times: new Set([at.getTime()]) }),
     down: ({ times }) => ({ at: new Date(Math.max(...times)) }),
   });
@@ -18,13 +19,13 @@ test('upgradeState infers both types from `up`, and converts dates and sets', ()
   expect(up(older)).toEqual(recordOf({ times: new Set([5]) }));
   expect(down(up(older))).toEqual(older);
   // @ts-expect-error `down` must return the former state.
-  upgradeState({ up: ({ a }: { a: number }) => ({ b: a }), down: ({ b }) => ({ c: b }) });
+  upgradeState({ name: 'convert', up: ({ a }: { a: number }) => ({ b: a }), down: ({ b }) => ({ c: b }) });
 });
 
 test('upgradeState names a function that is missing, or returns no state', () => {
-  expect(() => upgradeState({ up: () => ({}) } as never)).toThrow(/upgradeState.*down/);
+  expect(() => upgradeState({ name: 'convert', up: () => ({}) } as never)).toThrow(/upgradeState.*down/);
   for (const up of [() => {}, async () => ({})])
-    expect(() => upgradeState({ up, down: up } as never).up(recordOf({}))).toThrow(
+    expect(() => upgradeState({ name: 'convert', up, down: up } as never).up(recordOf({}))).toThrow(
       'up must return the state',
     );
 });
@@ -42,7 +43,10 @@ test('any state outlasts a round trip through two upgrades that lose data', () =
   const replacing = (fields: object) => (state: object) => ({ ...state, ...fields });
   for (let round = 0; round < 200; round += 1) {
     const [first, second] = [0, 1].map((index) =>
-      keepingValues(upgradeState({ up: replacing(stateOf(2)), down: replacing(stateOf(2)) }), index),
+      keepingValues(
+        upgradeState({ name: 'convert', up: replacing(stateOf(2)), down: replacing(stateOf(2)) }),
+        index,
+      ),
     );
     const record = recordOf(stateOf(2));
     const { actor } = second!.up(first!.up(asStored(first!.down(second!.down(record)))));
@@ -53,6 +57,7 @@ test('any state outlasts a round trip through two upgrades that lose data', () =
 
 test('a change by the earlier release replaces only the value that derives from it', () => {
   const upgrade = upgradeState({
+    name: 'convert',
     up: ({ euros }: { euros: number }) => ({ price: { cents: euros * 100 } }),
     down: ({ price }) => ({ euros: Math.round(price.cents / 100) }),
   });
@@ -75,6 +80,7 @@ test("a field that `down` drops from a child machine's context returns with `up`
     },
   });
   const upgrade = {
+    name: 'tip',
     up: onChild(({ cents }) => ({ cents, tip: 0 })),
     down: onChild(({ cents }) => ({ cents })),
   };

@@ -103,7 +103,9 @@ test('a record whose upgrade throws is Unreadable until a release can read it', 
   // The check of the release passes, as it does if a former replica writes the record later.
   let calls = 0;
   const up = (record: any) => (calls++ === 0 ? record : record.missing.field);
-  await host.crash([defineKind({ kind: 'Thing', machine, upgrades: [{ up, down: (record) => record }] })]);
+  await host.crash([
+    defineKind({ kind: 'Thing', machine, upgrades: [{ name: 'convert', up, down: (record) => record }] }),
+  ]);
   await expect(send({ type: 'count' })).rejects.toThrow("reading 'field'");
   await host.clock.advance(100);
   expect(stuckOf(await status())).toMatchObject({

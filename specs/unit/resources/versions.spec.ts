@@ -42,6 +42,7 @@ const newer: ActorDefinition = {
   status: ({ value, context }) => ({ state: value, count: (context as any).total }),
   upgrades: [
     {
+      name: 'convert',
       up: (record) => {
         const { count, ...rest } = record.actor.context as { count: number };
         return withContext(record, 'idle', { ...rest, total: count });

@@ -18,6 +18,7 @@ function withContext(record: ActorRecord, value: string, context: Record<string,
 const codec: RecordCodec = {
   upgrades: [
     {
+      name: 'convert',
       up: (record) => {
         const { count, ...rest } = record.actor.context as { count: number };
         return withContext(record, 'idle', { ...rest, total: count });

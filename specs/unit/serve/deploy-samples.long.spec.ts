@@ -64,7 +64,7 @@ test('a release is refused for the state or the data of a single actor', async (
       }),
     },
     { context: ({ self }: any) => ({ ...CONTEXT, id: self.id === 'odd' ? cents({}) : 0 }) },
-    { upgrades: [{ up, down: up }] },
+    { upgrades: [{ name: 'convert', up, down: up }] },
   ];
   for (const edit of edits) await expect(deploy(release(edit))).rejects.toThrow(/needs an upgrade.*\.odd\)/s);
   await expect(deploy(release({ states: { open: {} } }))).rejects.toThrow(/no state "held".*\.held\)/);

@@ -247,7 +247,9 @@ describe.each(['handlers', 'a machine'])('with %s', (sort) => {
     const up = ({ cents }: any) => ({ total: cents, ...given });
     const down = ({ total }: any) => ({ cents: total });
     const upgrade =
-      sort === 'handlers' ? upgradeState({ up, down }) : { up: onContext(up), down: onContext(down) };
+      sort === 'handlers'
+        ? upgradeState({ name: 'convert', up, down })
+        : { name: 'convert', up: onContext(up), down: onContext(down) };
     return kindOf(
       { total: 0, tags: [] },
       { tag: ({ tags }) => ({ tags: [...tags, 'gold'] }) },

@@ -188,7 +188,7 @@ const CHECKS: Record<string, () => Promise<unknown>> = {
       copy.actor.context.state.count *= factor;
       return copy;
     };
-    await start('s2', [define({ upgrades: [{ up: times(100), down: times(0.01) }] })]);
+    await start('s2', [define({ upgrades: [{ name: 'cents', up: times(100), down: times(0.01) }] })]);
     expect(await run(Tab.of(api, 'a').add())).toBe(101);
   },
   async subscribes() {

@@ -233,7 +233,7 @@ test('[long] a deleted field stays deleted through deploys that add and rename f
     { coupon: 'A', points: 5 },
   ]);
   await run(second.stop());
-  const upgrade = { up: rename('coupon', 'voucher'), down: rename('voucher', 'coupon') };
+  const upgrade = { name: 'voucher', up: rename('coupon', 'voucher'), down: rename('voucher', 'coupon') };
   await serve('s3', [release({ voucher: 'B', trial: true, points: 6 }, [upgrade])]);
   for (let count = 0; count < 10; count++) await run(Promise.resolve());
   expect(await states()).toEqual([

@@ -316,7 +316,7 @@ test('a release with an upgrade delivers every actor in its new form', async () 
     ...record,
     actor: { ...record.actor, context: { count: record.actor.context.count * factor } },
   });
-  const InCents = counterOf({ upgrades: [{ up: scaled(100), down: scaled(0.01) }] });
+  const InCents = counterOf({ upgrades: [{ name: 'cents', up: scaled(100), down: scaled(0.01) }] });
   await clock.until(Promise.all([before.projection.close(), replica.stop()]));
   await startReplica(InCents);
   await clock.until((await startProjector(InCents)).projection.caughtUp());

@@ -36,7 +36,7 @@ const scale = (factor: number) => (record: any) => {
   const { context } = record.actor;
   return { ...record, actor: { ...record.actor, context: { ...context, price: context.price * factor } } };
 };
-const IN_CENTS = [{ up: scale(100), down: scale(0.01) }];
+const IN_CENTS = [{ name: 'scale', up: scale(100), down: scale(0.01) }];
 const withOwner = (state: any) => ({ ...shown(state), owner: state.context.owner });
 
 /** `status` is that of each order after the deploy, and `selector` matches all of them. */
@@ -228,7 +228,7 @@ describe.each(Object.keys(SETTINGS))('in %s', (setting) => {
 
 test.each([
   ['changes', { upgrades: IN_CENTS }],
-  ['keeps', { upgrades: [{ up: scale(1), down: scale(1) }] }],
+  ['keeps', { upgrades: [{ name: 'scale', up: scale(1), down: scale(1) }] }],
 ])('an upgrade that %s the status ends with every record in its version', async (_how, options) => {
   const { clock, run, start, stop, order, deploy, condition, count, replicas } = await startOrders();
   const { orders } = await deploy(release(options));
@@ -399,7 +399,7 @@ test('an actor that cannot be upgraded is skipped, and listed as stuck', async (
     if (record.actor.context.owner === null && ++calls > 1) throw new Error('no owner');
     return scale(100)(record);
   };
-  const { orders } = await deploy(release({ upgrades: [{ up, down: scale(0.01) }] }));
+  const { orders } = await deploy(release({ upgrades: [{ name: 'scale', up, down: scale(0.01) }] }));
   expect(await count('status.price=300')).toBe(COUNT - 1);
   expect(warnings).toEqual([expect.stringContaining('default/o1')]);
   await clock.until(orders.untilUpgraded());

@@ -299,6 +299,8 @@ export interface KeptValue {
   readonly value?: unknown;
   /** A digest of the value that `up` gives the field, if it gives one. */
   readonly replaces?: string;
+  /** The name of the upgrade. After a rollback, another one can take its position. Absent before 0.13.0. */
+  readonly by?: string;
 }
 
 export type NewMessage = EventMessage | Publication;

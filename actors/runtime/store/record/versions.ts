@@ -12,6 +12,8 @@ import type { LargeInput, SharedForm } from './shared-values.ts';
  * `record`.
  */
 export interface RecordUpgrade {
+  /** Identifies the entry in every later release, so it never changes. */
+  readonly name: string;
   readonly up: (record: ActorRecord) => ActorRecord;
   readonly down: (record: ActorRecord) => ActorRecord;
 }
