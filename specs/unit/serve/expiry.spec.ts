@@ -102,11 +102,18 @@ describe('a machine', () => {
     ]);
   });
 
-  test("does not stay for its own `after`, or for a child's", async () => {
-    const waiting = { after: { 30000: { actions: [] } } };
-    await using it = await start(kindWith({ ...waiting, invoke: { src: createMachine(waiting) } }));
+  const refunds = { after: { 30000: { actions: sendTo(() => actorOf(Inbox, 'i'), ADD) } } };
+
+  test.each([
+    ['its own', refunds],
+    ["a child's", { invoke: { src: createMachine(refunds as any) } }],
+  ])('stays for %s `after`', async (_owner, working) => {
+    await using it = await start(kindWith(working));
     await it.actor.send({ type: 'go' });
-    expect(await it.after('11s')).toEqual([false, 0]);
+    expect([await it.after('35s'), await it.after('10s')]).toEqual([
+      [true, 1],
+      [false, 1],
+    ]);
   });
 
   test('stays while it waits for another actor', async () => {

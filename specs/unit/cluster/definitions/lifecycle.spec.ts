@@ -42,14 +42,15 @@ test('an actor deletes itself, and no message that follows is lost with it', asy
   await expect(run(actor.get())).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 
-test('an idle actor expires, also after a crash; any message restarts its timer, and its own timers do not', async () => {
+test('an idle actor expires, also after a crash; any message restarts its timer, and its schedules do not', async () => {
   const states = {
-    open: { after: { 20000: { target: 'open', reenter: true } }, on: { work: 'busy' } },
+    open: { on: { tick: { target: 'open', reenter: true }, work: 'busy' } },
     busy: {},
   };
-  const idle = ({ value }: any) => (value === 'busy' ? undefined : '1m');
+  const idle = ({ value }: any) => (value === 'busy' ? undefined : '63s');
   const { world, send, names, status, service, serve } = await startSessions(states, {
     expireAfter: { idle },
+    schedules: { tick: { cron: '@every 1m', event: { type: 'tick' } } },
   });
   for (const id of ['a', 'b']) await send(id, 'count');
   await send('c', 'work');
