@@ -8,6 +8,7 @@ import { connectNats, type NatsOptions } from '../messaging/nats/index.ts';
 import { hasIdentity } from '../messaging/nats/settings.ts';
 import type { Trace, World } from '../messaging/ports.ts';
 import { systemClock, systemRandom } from '../messaging/system/index.ts';
+import { programPackage } from '../messaging/system/program-package.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import {
   checkArgument,
@@ -45,7 +46,9 @@ export interface ConnectOptions extends NatsTarget {
   readonly cluster?: string;
 }
 
-export interface HostKindsOptions extends ConnectOptions, Pick<ServeOptions, 'drain' | 'onError'> {
+export interface HostKindsOptions
+  extends ConnectOptions,
+    Pick<ServeOptions, 'service' | 'drain' | 'onError'> {
   /** This process runs the actors of these kinds, which are results of `defineKind` or `defineHandlers`. */
   readonly definitions: readonly ActorDefinition[];
   /**
@@ -82,6 +85,7 @@ export const CONNECT_OPTIONS = fields({ ...CONNECTION, ...UNLISTED, trace: hidde
 
 export const HOST_KINDS_OPTIONS = fields<HostKindsOptions>({
   definitions: SERVE_OPTIONS.fields.kinds,
+  service: SERVE_OPTIONS.fields.service,
   name: text,
   drain: SERVE_OPTIONS.fields.drain,
   onError: SERVE_OPTIONS.fields.onError,
@@ -112,7 +116,8 @@ export async function connect(options: ConnectOptions = {}): Promise<DashboardCl
  * Joins a running cluster and hosts the actors of these kinds, and of no others. Replicas of the program share the
  * actors. Closing the returned client hands them over. While the cluster's hosts are down or slow, it waits.
  *
- * Errors: those of {@link connect}; `CONFLICT` when a CustomResourceDefinition already has the name of a kind;
+ * Errors: those of {@link connect}; `CONFLICT` when a CustomResourceDefinition already has the name of a kind, or a kind
+ * belongs to another service;
  * `INVALID` when stored actors need an upgrade that a kind lacks;
  * `FORBIDDEN` when a credential from `troupe credential create` does not cover the kinds;
  * `SETUP` when the connection does not reach the cluster's store, as on a leaf node without `jsDomain`.
@@ -135,7 +140,7 @@ export async function hostKinds({ withinMs, ...options }: HostKindsOptions): Pro
 }
 
 async function connectAndJoin(
-  { definitions, name: given, drain, onError, ...options }: HostKindsOptions,
+  { definitions, name: given, service, drain, onError, ...options }: HostKindsOptions,
   onExists: () => void,
 ): Promise<DashboardClient> {
   const { world, cluster, onWarning, close, credential } = await open(options);
@@ -156,6 +161,7 @@ async function connectAndJoin(
       definitions,
       name,
       credential,
+      service: service ?? programPackage(),
       drainMs: drainMsOf(drain),
     });
     const client = { ...world, cluster, onWarning, traceparent: tracing?.traceparent };

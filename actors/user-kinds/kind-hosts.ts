@@ -44,6 +44,8 @@ export type KindHostOptions = Pick<
   Pick<ServiceOptions, 'credential'> & {
     /** How long `stop` waits for running work before the handover. Default: 0. */
     readonly drainMs?: number;
+    /** The name of the service. It cannot host a kind that belongs to another one. */
+    readonly service?: string | undefined;
     /** @internal The option of `serve`. */
     readonly hotReload?: boolean | undefined;
     /** @internal */
@@ -101,7 +103,7 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
     await ownView?.start();
     const opened = (service ?? options).opened ?? withSharedLeases(await openBuckets(shared));
     const source = { world, cluster, view, bucket: opened.buckets.objects };
-    const replica = { definitions, hotReload: options.hotReload };
+    const replica = { definitions, hotReload: options.hotReload, service: options.service };
     const check = () => checkKinds(replica, source, consumers);
     // Older replicas of every kind learn of this release before any of its actors sends them a new event.
     await publishChecked(check, shared, opened.settings.shards);
@@ -132,7 +134,7 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
 
 /** Resolves to the definitions to publish. No kind is published or started unless all can continue their actors. */
 async function checkKinds(
-  replica: Pick<KindHostOptions, 'hotReload'> & { readonly definitions: readonly DurableKind[] },
+  replica: Pick<KindHostOptions, 'hotReload' | 'service'> & { readonly definitions: readonly DurableKind[] },
   source: Parameters<typeof checkRelease>[1],
   consumers: () => Consumers,
 ): Promise<KubeObject[]> {

@@ -1,6 +1,6 @@
 // `troupe init [DIRECTORY]`: writes the project of examples/starter. It checks every file before it writes the first.
 import { existsSync, lstatSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { dirname, join, posix, resolve } from 'node:path';
+import { basename, dirname, join, posix, resolve } from 'node:path';
 import { shellWord } from '../../daemon/printed-command.ts';
 import { findServer } from '../../messaging/nats-server/binary.ts';
 import { orElse } from '../../schemas/errors.ts';
@@ -37,7 +37,8 @@ export const command: CommandDefinition = {
     const own = ownPackage();
     const path = resolve(directory, 'package.json');
     const existing = existsSync(path) ? readFileSync(path) : undefined;
-    const given = parsePackageJson(existing ?? Buffer.from('{ "private": true, "type": "module" }'));
+    const fresh = { name: packageNameFor(directory), private: true, type: 'module' };
+    const given = parsePackageJson(existing ?? Buffer.from(JSON.stringify(fresh)));
     const tarball = `vendor/troupe-${own.version}.tgz`;
     const whole = completed(given, own, tarball);
     const json = formatPackageJson(whole, existing?.toString());
@@ -57,6 +58,14 @@ export const command: CommandDefinition = {
     printNextSteps(session, directory, whole.scripts!);
   },
 };
+
+/** It is also the name of the service. npm allows only these characters. */
+function packageNameFor(directory: string): string {
+  const words = basename(resolve(directory))
+    .toLowerCase()
+    .match(/[a-z0-9]+/g);
+  return words?.join('-') ?? 'service';
+}
 
 function starterFiles(starter: string): Map<string, Buffer> {
   return new Map([

@@ -1,6 +1,6 @@
 // Converts a cluster's stored objects back to manifests, omitting the objects and fields that the cluster generated.
 
-import { CHECKED_RELEASE, HOSTED } from '../../schemas/custom/definition.ts';
+import { CHECKED_RELEASE, HOSTED, SERVICE } from '../../schemas/custom/definition.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
@@ -112,5 +112,6 @@ function manifestOf(stored: KubeObject, provisioned: ReadonlySet<string>): KubeO
   const annotations = without(metadata.annotations, ASSIGNED_ANNOTATIONS);
   omit(annotations, HOSTED);
   omit(annotations, CHECKED_RELEASE);
+  omit(annotations, SERVICE);
   return { ...rest, metadata: { name: metadata.name, namespace: metadata.namespace, labels, annotations } };
 }

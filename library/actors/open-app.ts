@@ -130,14 +130,11 @@ function appOf(options: ServeOptions, started: Started, slot: Slot): App {
     );
     isDrained = true;
   };
-  const drains = Boolean(drainMsOf(options.drain));
   const onExit = () => {
-    if (!isDrained && drains) trace.log('warn', DRAIN_CUT_OFF);
+    if (!isDrained && drainMsOf(options.drain)) trace.log('warn', DRAIN_CUT_OFF);
   };
   const isClosing = () => closed !== undefined;
-  const ignoreSignals = isDurable(options)
-    ? onTermination({ terminate, drains, isClosing, onExit })
-    : undefined;
+  const ignoreSignals = isDurable(options) ? onTermination({ terminate, isClosing, onExit }) : undefined;
   const durability = monitorOf(options, ports);
   const retire = () => {
     durability?.stop();

@@ -29,6 +29,9 @@ type Connection = NonNullable<NatsTarget['connection']>;
 /** Options often come from `process.env`, so their types accept undefined. An unset store is refused at the start. */
 type ConnectionOptions = { readonly [Name in keyof NatsTarget]?: NatsTarget[Name] | undefined };
 
+/** With the handover, it fits in the 30 seconds that a pod has to stop. */
+const DRAIN_MS = 25_000;
+
 const LIMITS = {
   shards: integer(1),
   heartbeatMs: atLeast(1),
@@ -60,6 +63,11 @@ export interface ServeOptions {
   /** The buckets and subjects have this name, so programs with the same name share their actors. Default: `dev`. */
   readonly cluster?: string | undefined;
   /**
+   * The kinds belong to the service of this name, and a program with another name cannot run them. Default: the `name`
+   * in the program's package.json.
+   */
+  readonly service?: string | undefined;
+  /**
    * Identifies the replica, so no two running replicas may share it. One that restarts with the same name gets its
    * actors back at once. Default: a random name.
    */
@@ -78,7 +86,7 @@ export interface ServeOptions {
   readonly onError?: ((error: unknown, source: ErrorSource) => unknown) | undefined;
   /**
    * A shutdown waits this long for running handlers, promises and entry effects. The handover then aborts them, and the
-   * next owner starts them again. Default: 0.
+   * next owner starts them again. Default: 25 seconds, and 0 in memory, where there is no next owner.
    */
   readonly drain?: number | string | undefined;
   /**
@@ -141,6 +149,7 @@ export const SERVE_OPTIONS = fields<ServeOptions>({
   ),
   directory: target(must('the path of a directory', (path) => typeof path === 'string')),
   cluster: target(must(CLUSTER_NAME_RULE, isClusterName)),
+  service: text,
   name: text,
   streams: mapOf(must('an array of subjects', Array.isArray)),
   logger: withMethods('debug', 'info', 'warn', 'error'),
@@ -209,7 +218,7 @@ export function isDurable({ nats, directory }: ServeOptions): boolean {
   return nats !== undefined || directory !== undefined;
 }
 
-export function drainMsOf(drain: ServeOptions['drain']): number | undefined {
+export function drainMsOf(drain: ServeOptions['drain'] = DRAIN_MS): number | undefined {
   return typeof drain === 'string' ? parseDuration(drain) : drain;
 }
 

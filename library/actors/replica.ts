@@ -19,6 +19,7 @@ export interface ReplicaOptions extends StandaloneOptions {
   /** The ID of the connection's limited credential, which only a cluster issues. */
   readonly credential: string | undefined;
   readonly drainMs?: number;
+  readonly service?: string | undefined;
   readonly hotReload?: boolean | undefined;
 }
 

@@ -2,6 +2,7 @@
 import { withinAccount } from '../../messaging/account-needs.ts';
 import { jetStreamOf } from '../../messaging/jetstream.ts';
 import { detached } from '../../messaging/system/detached.ts';
+import { programPackage } from '../../messaging/system/program-package.ts';
 import { checkArgument, refuse } from '../../schemas/options.ts';
 import { createStreams } from '../cluster-streams.ts';
 import type { App } from './app.ts';
@@ -25,7 +26,7 @@ import { WebTier } from './web-tier.ts';
  * It hands its share over on SIGTERM and on `close`.
  *
  * Errors: `BAD_REQUEST` for an invalid or unknown option; `UNAVAILABLE` if no server answers; `UNAUTHORIZED`;
- * `INVALID` when stored actors need an upgrade that a kind lacks; `SETUP` when a kind needs a cluster, or
+ * `CONFLICT` when a kind belongs to another service; `INVALID` when stored actors need an upgrade that a kind lacks; `SETUP` when a kind needs a cluster, or
  * `directory` cannot be used.
  *
  * @example
@@ -84,7 +85,8 @@ async function startReplica(options: ServeOptions, given: ReplicaOptions): Promi
     isStoreExternal,
     historyRetention,
     world: { ...given.world, onError: options.onError },
-    drainMs: drainMsOf(options.drain),
+    drainMs: drainMsOf(isStoreExternal ? options.drain : (options.drain ?? 0)),
+    service: options.service ?? programPackage(),
     hotReload: options.hotReload,
     limits: limitsOf(options),
   });

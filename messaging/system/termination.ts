@@ -2,7 +2,7 @@
 // who ends the process depends on the other listeners:
 //
 // - Without any, this module sends the signal again when the work has finished.
-// - The listeners of the package signal-exit act only if they are alone, so a drain does not count them. They act on
+// - The listeners of the package signal-exit act only if they are alone, so they are not counted. They act on
 //   that second signal, because their clean-up can break running work: execa's kills its child processes.
 // - Any other listener may belong to the program, which then decides. If it sends the signal again to get the default
 //   action, that signal is held until the work has finished.
@@ -24,8 +24,6 @@ interface Handler {
    * `false`. It must not reject.
    */
   terminate(isExiting: boolean): Promise<void>;
-  /** True if the program has asked that running work finishes. */
-  readonly drains: boolean;
   /** True once the program has asked for the work to end. */
   isClosing(): boolean;
   /** The process exits after the signal, and the handler has not been removed. */
@@ -83,8 +81,6 @@ function hasProgramListener(signal: NodeJS.Signals): boolean {
 
 /** Versions 3 and 4 publish these counts, so that their copies recognize each other. */
 function signalExitListeners(): number {
-  // Without `drain`, a hook can take over the shutdown and use the app, so it counts as the program's listener.
-  if (![...signalled].some(({ drains }) => drains)) return 0;
   const emitters = [Reflect.get(process, '__signal_exit_emitter__'), Reflect.get(globalThis, SIGNAL_EXIT)];
   return emitters.reduce((sum, emitter) => sum + (emitter?.count ?? 0), 0);
 }

@@ -24,6 +24,8 @@ import { checkStructural, jsonSchema } from './structural.ts';
 export const HOSTED = 'troupe.dev/hosted';
 /** The annotation that describes the last release of such a kind that was checked against the stored actors. */
 export const CHECKED_RELEASE = 'troupe.dev/release';
+/** The annotation with the name of the service to which such a kind belongs. */
+export const SERVICE = 'troupe.dev/service';
 
 const names = struct(
   'CustomResourceDefinitionNames',

@@ -24,7 +24,7 @@ test('40 jobs start once while a replica joins and their own leaves, and the com
     },
   });
   const logger = { debug() {}, info() {}, warn() {}, error() {} };
-  const options = { nats: server.url, kinds: [Parcel], logger, drain: '90s' };
+  const options = { nats: server.url, kinds: [Parcel], logger };
   const ids = Array.from({ length: 40 }, (_, index) => `p${index}`);
   await using first = await serve(options);
   await Promise.all(ids.map((id) => first.actor(Parcel, id).send({ type: 'pack' })));

@@ -24,6 +24,8 @@ export interface StartingReplica {
   /** All its kinds, including the checked one. */
   readonly definitions: readonly ActorDefinition[];
   readonly hotReload?: boolean | undefined;
+  /** The name of its service, if it has one. */
+  readonly service?: string | undefined;
 }
 
 const KEPT =

@@ -6,7 +6,7 @@
 
 import { keyOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
-import { CHECKED_RELEASE, definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
+import { CHECKED_RELEASE, definitionKind, HOSTED, SERVICE } from '../../../schemas/custom/definition.ts';
 import { type CheckedRelease, type Releases, releasesOf } from '../../../schemas/custom/releases.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -56,6 +56,7 @@ export async function checkRelease(
   const crd = definition.crd!;
   const id = { plural: definitionKind.plural, namespace: '', name: crd.metadata.name };
   const stored = host.view.get(keyOf(id))?.record.object;
+  const service = checkedService(definition, stored, replica?.service);
   const releases = releasesOf(stored);
   const { checked: last, started } = releases;
   await checkUpgrades(definition, releases, host);
@@ -76,8 +77,29 @@ export async function checkRelease(
       `${definition.kind.kind}: this release needs an upgrade:\n${problems.join('\n')}`,
     );
   if (replica && isHosted) await checkMethods(definition, replica, releases, host);
-  const annotations = { ...crd.metadata.annotations, [CHECKED_RELEASE]: JSON.stringify(own) };
+  const annotations = {
+    ...crd.metadata.annotations,
+    ...(service && { [SERVICE]: service }),
+    [CHECKED_RELEASE]: JSON.stringify(own),
+  };
   return { ...crd, metadata: { ...crd.metadata, annotations } };
+}
+
+/** A kind belongs to the first service with a name that hosts it. Returns that name. Errors: `CONFLICT`. */
+function checkedService(
+  { kind }: DurableDefinition,
+  stored: KubeObject | undefined,
+  own: string | undefined,
+): string | undefined {
+  const owner = stored?.metadata.annotations?.[SERVICE] ?? own;
+  if (own === undefined || own === owner) return owner;
+  const [theirs, ours] = [owner, own].map((name) => JSON.stringify(name));
+  const lines = [
+    `${kind.kind}: this kind belongs to the service ${theirs}, and this program is ${ours}.`,
+    `- To keep their actors apart, give this program its own \`cluster\`, or its kind another \`group\`.`,
+    `- If it is the same service, add the option \`service: ${theirs}\`.`,
+  ];
+  throw new TroupeError('CONFLICT', lines.join('\n'));
 }
 
 async function passesSamples(

@@ -17,6 +17,7 @@ import {
   type CustomResourceDefinition,
   definitionKind,
   HOSTED,
+  SERVICE,
 } from '../../../schemas/custom/definition.ts';
 import { parseUpgradeProgress, UPGRADE_PROGRESS } from '../../../schemas/custom/upgrade.ts';
 import { DEAD_LETTER_RETENTION, type DeadLetter, deadLetterKind } from '../../../schemas/dead-letter.ts';
@@ -238,7 +239,7 @@ function ownDefinition(name: string, body: unknown): object {
   const given = (body as CustomResourceDefinition | undefined)?.metadata?.annotations ?? {};
   const metadata = {
     name,
-    annotations: { [HOSTED]: 'true', ...pick(given, [CHECKED_RELEASE, DEAD_LETTER_RETENTION]) },
+    annotations: { [HOSTED]: 'true', ...pick(given, [CHECKED_RELEASE, SERVICE, DEAD_LETTER_RETENTION]) },
   };
   return { apiVersion, kind, metadata, spec: { group, names, scope, versions } };
 }

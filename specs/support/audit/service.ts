@@ -211,7 +211,7 @@ export class Service implements Outside {
     const limits = program.has('idle records') ? { idleRecordBytes: 1 } : {};
     program.app = process.open(
       kinds,
-      isReplica ? { drain: program.has('drain') ? 5_000 : undefined, limits } : undefined,
+      isReplica ? { drain: program.has('drain') ? 5_000 : 0, limits } : undefined,
     );
     try {
       const app = this.coverage.watch('app', await program.app);

@@ -16,14 +16,14 @@ const PROGRAM = `
   const { kill } = process;
   const setTimeout = (then, ms = 0) => globalThis.setTimeout(then, ms / 10);
   const signalFromOutside = () => kill(process.pid, 'SIGTERM');
-  function open(work = () => require('node:timers/promises').setTimeout(20), drains = true) {
+  function open(work = () => require('node:timers/promises').setTimeout(20)) {
     const exports = {};
     ${MODULE}
     const alive = setInterval(() => {}, 1000);
     let closed;
     const close = () => (closed ??= work().then(() => (say('drained'), clearInterval(alive), remove())));
     const terminate = async (isExiting) => isExiting && close();
-    const remove = exports.onTermination({ terminate, drains, isClosing: () => !!closed, onExit: () => say('warned') });
+    const remove = exports.onTermination({ terminate, isClosing: () => !!closed, onExit: () => say('warned') });
     return close;
   }
   const endless = (then) => () => new Promise(() => setTimeout(then));
@@ -43,12 +43,7 @@ test.each([
   ['no other listener', 'open()', 'drained SIGTERM'],
   ['two copies of the module', 'open(); open()', 'drained drained SIGTERM'],
   ['signal-exit', 'signalExit(); open()', 'drained hook SIGTERM'],
-  ['signal-exit, without drain', 'signalExit(); open(undefined, false)', 'hook drained SIGTERM'],
-  [
-    'a hook of signal-exit that closes the app itself, without drain',
-    'signalExit(); afterHook = open(undefined, false)',
-    'hook drained 0',
-  ],
+  ['a hook of signal-exit that closes the app itself', 'signalExit(); afterHook = open()', 'drained hook 0'],
   ["signal-exit and the program's listener", "process.once('SIGTERM', open()); signalExit()", 'drained 0'],
   [
     'signal-exit after a once listener that leaves the app open',
