@@ -22,6 +22,7 @@ export {
   type Turn,
 } from './decisions/turn.ts';
 export type { CallObserver, ObservedEnd, ObservedStart } from './definition/call-observer.ts';
+export { DataSchema, Misfit, UNDECLARED } from './definition/data-schema.ts';
 export {
   asDurable,
   type ControllerDefinition,

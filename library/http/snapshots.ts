@@ -36,7 +36,7 @@ export function uidOf({ record }: Version): string | undefined {
   return record?.object.metadata.uid;
 }
 
-/** Throws what the kind's `publicContext` throws. */
+/** Throws what the kind's `publicContext` throws, and for data that does not fit its schema. */
 export function publicSnapshot(target: Target, { revision, record }: Version, nowMs: number): PublicSnapshot {
   const { definition } = target;
   const found = record
@@ -44,6 +44,7 @@ export function publicSnapshot(target: Target, { revision, record }: Version, no
     : initialState(definition, target.id, nowMs);
   if (!found) return { revision, exists: false, status: 'stopped', value: {}, tags: [], context: {} };
   const { state, object } = found;
+  definition.dataSchema?.check(state.context);
   const result = resultOf(state.machine);
   const given = {
     id: idOf(object),

@@ -29,18 +29,20 @@ export function isStandardSchema(value: unknown): value is StandardSchema {
   return typeof (value as StandardSchema | undefined)?.['~standard']?.validate === 'function';
 }
 
+export const ASYNCHRONOUS = 'the schema validates asynchronously, which is not supported';
+
 export function validate<Output>(schema: StandardSchema<unknown, Output>, value: unknown): Result<Output> {
   const result = schema['~standard'].validate(value);
   if (!('then' in result)) return result;
   result.then(undefined, () => {});
-  return { issues: [{ message: 'the schema validates asynchronously, which is not supported' }] };
+  return { issues: [{ message: ASYNCHRONOUS }] };
 }
 
-function keysOf({ path = [] }: Issue): PropertyKey[] {
+export function keysOf({ path = [] }: Pick<Issue, 'path'>): PropertyKey[] {
   return path.map((segment) => (typeof segment === 'object' ? segment.key : segment));
 }
 
-function fieldOf(issue: Issue, root: string): string {
+export function fieldOf(issue: Pick<Issue, 'path'>, root: string): string {
   return keysOf(issue).reduce<string>(
     (parent, key) => (typeof key === 'number' ? `${parent}[${key}]` : child(parent, String(key))),
     root,

@@ -168,6 +168,9 @@ function prepared(turn: DurableTurn): DurableTurn {
     return { ...turn, before: withMoves(before, releasesIn(host.view, definition), definition) };
   // The upgrade that precedes a message has failed. This repeats its error for the sender.
   if (message.event.type !== DELETE && isOutdated(before, definition)) upgradeOf(turn);
+  // A quarantined actor is deleted without its machine.
+  if (message.event.type === DELETE && !before.actor.quarantine)
+    definition.dataSchema?.check(before.actor.context);
   return message.origin.type === 'timer' ? { ...turn, message: firstOfSameTime(message, before) } : turn;
 }
 

@@ -26,6 +26,7 @@ import type { Layout } from '../xstate/layout.ts';
 import type { MachineSteps } from '../xstate/protocol.ts';
 import type { CheckStep } from '../xstate/step.ts';
 import type { CallObserver } from './call-observer.ts';
+import type { DataSchema } from './data-schema.ts';
 import type { InvocationLimits } from './invocation-limits.ts';
 import type { DataUse } from './kind-functions.ts';
 import type { LifecycleOptions } from './lifecycle-options.ts';
@@ -133,6 +134,8 @@ export interface DurableDefinition extends CommonDefinition {
   readonly release: () => string;
   /** @internal */
   readonly fields: () => DeclaredFields;
+  /** @internal The `stateSchema` or `contextSchema` of a user's kind. */
+  readonly dataSchema?: DataSchema;
   /** @internal */
   readonly dataUse: DataUse;
   /** What the replicas of other releases learn about this one. */

@@ -17,6 +17,7 @@ interface KindFunctions extends LifecycleOptions<never> {
   readonly machine: AnyStateMachine;
   readonly spec?: unknown;
   readonly status?: unknown;
+  readonly contextSchema?: unknown;
 }
 
 const BUILT_IN = new Set(
@@ -58,6 +59,8 @@ function derivedDigest(options: KindFunctions, release: string): string {
     typeof value !== 'function' ? value : isSelfContained(String(value)) ? String(value) : release;
   // The last part is constant. Without it, each published digest would change, and a deploy would read all actors.
   const parts = [status, expireAfter, schedules, types, spec !== undefined, false];
+  // The former release can store actors that do not fit after the check, and only reading them lists them as stuck.
+  if (options.contextSchema) parts.push(release);
   return sha256(JSON.stringify(parts, text)).slice(0, 12);
 }
 

@@ -58,11 +58,15 @@ function deferralsOf(node: AnyStateNode): unknown[] {
     .map(([type, transitions]) => [type, transitions.map(({ guard }) => guards[guard as string] ?? guard)]);
 }
 
-/** True if the record must be upgraded before its machine runs. */
-export function isOutdated(record: ActorRecord, { release }: DurableDefinition): boolean {
+/**
+ * True if the record must be upgraded before its machine runs. A digest cannot show every change of a schema, so that
+ * also holds for data that does not fit. Its upgrade then fails.
+ */
+export function isOutdated(record: ActorRecord, { release, dataSchema }: DurableDefinition): boolean {
   const { actor } = record;
   if (isUnlistedFailure(record)) return true;
-  if (actor.release?.digest === release() && actor.deadlines[EDITED] === undefined) return false;
+  const isOwn = actor.release?.digest === release() && actor.deadlines[EDITED] === undefined;
+  if (isOwn && !dataSchema?.misfitIn(actor.context)) return false;
   // The machine of these actors does not run again: they failed on their deletion, or only wait for their outbox.
   return actor.quarantine?.event !== 'object.delete' && !outboxOf(record)?.isDeleted;
 }

@@ -26,7 +26,7 @@ import { isOutdated, releaseOf } from './release.ts';
 export const RESUME_EFFECTS = 'troupe.resume';
 
 /**
- * `past` has the retained versions of a record that has no `release`, oldest first. Throws `UpgradeNeeded`.
+ * `past` has the retained versions of a record that has no `release`, oldest first. Throws `UpgradeNeeded` or `Misfit`.
  */
 export function upgradeStep(
   stored: ActorRecord,
@@ -47,6 +47,7 @@ export function upgradeStep(
     deadlines: localDeadlines(actor, nowMs),
     input: definition.layout.inputOf(object),
     fields: definition.fields(),
+    dataSchema: definition.dataSchema,
     newNested: newNestedFields(record, definition, releases),
     nowMs,
   });

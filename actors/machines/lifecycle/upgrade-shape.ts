@@ -16,12 +16,13 @@ import { ROOT } from '../record/stored-machine.ts';
 import { holdsForAnyData } from '../upgrades/data-use.ts';
 import { needsUpgradeNow, upgradeStep } from './upgrade-record.ts';
 
-/** True if this release can continue every actor of the shape. */
+/** True if this release can continue every actor of the shape whose data fits. */
 export function canUpgradeAll(shape: Shape, definition: DurableDefinition, releases: Releases): boolean {
   if (shape.release === definition.release()) return true;
   const { input, self } = definition.dataUse.contextArguments();
   if (self || (input && shape.hasSpec) || !isComplete(shape, definition)) return false;
-  return holdsForAnyData(() => upgradeStep(recordOf(shape), definition, 0, releases).changed);
+  const withoutSchema = { ...definition, dataSchema: undefined };
+  return holdsForAnyData(() => upgradeStep(recordOf(shape), withoutSchema, 0, releases).changed);
 }
 
 /**

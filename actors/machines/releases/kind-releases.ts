@@ -55,6 +55,7 @@ export function passOnEvent(host: ReleasesHost, definition: DurableDefinition, u
 
 /** Throws `UNAVAILABLE` if the release that stored the actor, which this one cannot continue, may still do so. */
 export function passOnActor({ host, definition, actor }: DurableOwner, digest: string | undefined): void {
+  if (digest === definition.release()) return;
   const { started } = releasesIn(host.view, definition);
   const candidates = started.filter((one) => one.digest === digest);
   const unlisted = host.releases.running.filter((one) => !started.some((known) => known.id === one));

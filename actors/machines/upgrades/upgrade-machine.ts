@@ -5,11 +5,13 @@
 import { type ActorOptions, type AnyActorLogic, createActor } from 'xstate';
 import { orElse } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
+import type { DataSchema } from '../definition/data-schema.ts';
 import { ROOT, type State } from '../record/stored-machine.ts';
 import { UNKNOWN } from '../xstate/context-probe.ts';
 import { type ActiveMachine, activeMachines } from '../xstate/declarations.ts';
 import { isMachine, isStopped, type XActor } from '../xstate/internals.ts';
 import { ATTEMPT } from '../xstate/invoke-identity.ts';
+import { toJson } from '../xstate/json.ts';
 import { isActive, type Member } from '../xstate/snapshots.ts';
 import type { Step } from '../xstate/step.ts';
 import type { MachineStepper } from '../xstate/stepper.ts';
@@ -29,6 +31,7 @@ export interface Upgrade extends FormerRelease {
   /** The root machine's input. */
   readonly input: unknown;
   readonly fields: DeclaredFields;
+  readonly dataSchema: DataSchema | undefined;
   /** The nested fields to add where they are missing. */
   readonly newNested: readonly Field[];
   readonly nowMs: number;
@@ -44,6 +47,11 @@ export function upgradeMachine(stepper: MachineStepper, stored: State, upgrade: 
   const step = stepper.amend(withoutLostStates(stepper, state, active), nowMs, (system) => {
     const { members, root } = system;
     for (const { ref } of active) addFields(members.get(ref)!, upgrade);
+    if (upgrade.dataSchema) {
+      // The context of a machine that has ended must fit too.
+      if (active.length === 0) addFields(root, upgrade);
+      upgrade.dataSchema.check(toJson(root.actor.getSnapshot().context, 'context', () => {}) as object);
+    }
     for (const one of replaced) renewInput(system, one);
     const finished = active.flatMap(({ ref }) => (machines.has(ref) ? [] : members.get(ref)!));
     finished.forEach(complete);

@@ -1,5 +1,6 @@
 // Validates each option of a user's kind by itself. What depends on the machine or on another option is checked where
 // the option is translated.
+import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
 import {
   anyObject,
@@ -77,6 +78,7 @@ export const KIND_OPTIONS = fields<Options>({
   namespaced: ofType('boolean'),
   spec: codec,
   events: codec,
+  contextSchema: must('a Standard Schema', isStandardSchema),
   createOnMessage: ofType('boolean', 'function'),
   effects: byName(callback),
   status: nullable(callback),

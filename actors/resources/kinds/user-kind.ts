@@ -4,7 +4,7 @@ import type { AnyEventObject } from 'xstate';
 import { WORK_NOTES, watchingKey } from '../../../messaging/simulated-invocation.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
-import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
+import { ASYNCHRONOUS, isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import { plainJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
@@ -17,6 +17,7 @@ import {
   type Charts,
   checkedSubscriptions,
   checkNames,
+  DataSchema,
   DELETE_SELF,
   DeclaredFields,
   dataUseOf,
@@ -82,12 +83,14 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
   );
   const layout = spec ? SPEC_LAYOUT : PLAIN_LAYOUT;
   const lifecycle = lifecycleOf(options as Parameters<typeof lifecycleOf>[0], refuse);
-  const { release, fields } = releaseOf(options, prepared.stepper.charts, lifecycle, handlers);
+  const dataSchema = dataSchemaOf(options, handlers, refuse);
+  const { release, fields } = releaseOf(options, prepared.stepper.charts, lifecycle, dataSchema, handlers);
   return {
     schema: withQueries(schemaFor(options, crd), options),
     ...prepared,
     release,
     fields,
+    dataSchema,
     dataUse: dataUseOf(options, release),
     announced: announcedRelease(options, crd, prepared.stepper.charts, release),
     layout,
@@ -98,7 +101,7 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
     invocations: invocationLimitsOf(options, prepared.stepper.charts, refuse),
     // The commit has stored the deletion as a timer, so nothing is left to do.
     effects: { [DELETE_SELF]: async () => undefined, ...Object.fromEntries(effects) },
-    status: statusFor(options, layout),
+    status: statusFor(options, layout, dataSchema),
     ...publicPartsOf(options, refuse),
     presence: presenceOf(options, refuse),
     handlers,
@@ -119,8 +122,27 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
   };
 }
 
+/** `defineHandlers` passes its `stateSchema` as `contextSchema`. The initial context of a machine can need an input. */
+function dataSchemaOf(
+  { contextSchema, spec }: Options,
+  handlers: HandlersDefinition | undefined,
+  refuse: (text: string) => Error,
+): DataSchema | undefined {
+  if (!contextSchema) return undefined;
+  const schema = new DataSchema(contextSchema, { initial: handlers?.initial, hasObject: !!spec });
+  const misfit = schema.misfitIn(handlers ? { state: handlers.initial } : {});
+  if (misfit && (handlers || misfit.reason === ASYNCHRONOUS)) throw refuse(`the initial ${misfit.message}`);
+  return schema;
+}
+
 /** Both are computed on first use, since they call the machine's context function. */
-function releaseOf(options: Options, charts: Charts, lifecycle: unknown, handlers?: HandlersDefinition) {
+function releaseOf(
+  options: Options,
+  charts: Charts,
+  lifecycle: unknown,
+  dataSchema: DataSchema | undefined,
+  handlers?: HandlersDefinition,
+) {
   const { machine, spec, upgrades, status } = options;
   let declared: DeclaredFields | undefined;
   const fields = () => (declared ??= new DeclaredFields(charts, { isState: !!handlers, hasSpec: !!spec }));
@@ -132,6 +154,7 @@ function releaseOf(options: Options, charts: Charts, lifecycle: unknown, handler
       status,
       ...Object.keys(handlers?.initial ?? {}).sort(),
       ...nested.sort(),
+      ...(dataSchema ? [dataSchema.describe()] : []),
     ];
   });
   return { release, fields };
@@ -169,8 +192,14 @@ function publicPartsOf(options: Options, refuse: (text: string) => Error) {
   return { publicContext: publicContext as DurableKind['publicContext'], publicLog, publicProgress };
 }
 
-function statusFor({ spec, status }: Options, layout: Layout): DurableKind['status'] {
+/** Every step that is stored computes a status, so this is where a context that does not fit fails its step. */
+function statusFor(
+  { spec, status }: Options,
+  layout: Layout,
+  dataSchema?: DataSchema,
+): DurableKind['status'] {
   return ({ value, context, object, machine }) => {
+    dataSchema?.check(context);
     const result = resultOf(machine);
     if (!status)
       return showStored({ phase: value, ...(!spec && { context }), ...result }) as Record<string, unknown>;

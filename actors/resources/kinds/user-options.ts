@@ -64,6 +64,10 @@ export type UserObject<Spec, M extends AnyStateMachine, Status = Record<string, 
   Status
 >;
 
+type OwnContext<Spec, M extends AnyStateMachine> = Spec extends Codec
+  ? Omit<ContextFrom<M>, 'object'>
+  : ContextFrom<M>;
+
 type WithoutTime<Event> = Event extends { readonly at: number } ? Omit<Event, 'at'> : Event;
 
 /** An event of a machine that declares none. */
@@ -163,6 +167,11 @@ export interface UserKindOptions<
    */
   // biome-ignore lint/suspicious/noExplicitAny: `Event` is inferred from the encoded type, whatever the decoded one is.
   readonly events?: t.Type<any, Event, unknown> | StandardSchema<Event, unknown>;
+  /**
+   * The machine's context, without `object`, must fit this Standard Schema. A step that breaks it fails, and a stored
+   * actor that does not fit is never run. By default, the initial context declares the fields.
+   */
+  readonly contextSchema?: NoInfer<StandardSchema<unknown, OwnContext<Spec, M>>>;
   /**
    * If true, an event for an actor that does not exist creates it with an empty spec. Pass a function to return another
    * spec. Default: true without `spec`, and false with it.

@@ -21,6 +21,7 @@ import { systemRandom } from '../../../messaging/system/index.ts';
 import { waitForActor } from '../../../messaging/system/waiter.ts';
 import { formerResultOf } from '../../../migrations/records/handler-results.ts';
 import type { PublicTypes } from '../../../schemas/custom/public-snapshot.ts';
+import type { StandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import type { Plain } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -52,6 +53,9 @@ type QueryMethods<Queries> = {
     options: Pick<CallOptions, 'caller'>,
   ) => Promise<OutputOf<Queries[Name]>>;
 };
+
+/** The type of the schema's output, or else that of the initial state. */
+type StateOf<Initial, Declared> = NoInfer<[Declared] extends [never] ? Initial : Declared>;
 
 type Phase = 'idle' | 'running';
 type EventOf<Handlers> = {
@@ -125,10 +129,11 @@ export function defineHandlers<
   MutationNames extends string = never,
   Members extends string = never,
   Internal extends string = never,
+  Declared extends object = never,
 >(
-  options:
+  options: { readonly state: State; readonly stateSchema?: StandardSchema<unknown, Declared> } & (
     | HandlersOptions<
-        State,
+        StateOf<State, Declared>,
         Handlers,
         Public,
         Queries,
@@ -142,7 +147,7 @@ export function defineHandlers<
         Internal
       >
     | (CommonOptions<
-        State,
+        StateOf<State, Declared>,
         Public,
         Queries,
         Inputs,
@@ -156,9 +161,10 @@ export function defineHandlers<
       > & {
         readonly handlers?: undefined;
         readonly mutations: unknown;
-      }),
+      })
+  ),
 ): HandlersKind<
-  State,
+  StateOf<State, Declared>,
   WithInputs<keyof Mutations extends never ? Handlers : Handlers & Omit<Mutations, Members>, Inputs>,
   Public,
   WithInputs<Queries, Inputs>,
@@ -181,6 +187,7 @@ export function defineHandlers<
 function definitionOf(options: HandlersOptions<object, object>): DurableKind {
   const {
     state,
+    stateSchema,
     handlers = {},
     mutations = {},
     queries = {},
@@ -215,6 +222,7 @@ function definitionOf(options: HandlersOptions<object, object>): DurableKind {
     expireAfter: options.expireAfter as never,
     schedules: options.schedules as never,
     machine: handlersMachine(code, retry),
+    contextSchema: stateSchema as never,
     status: ({ value, context }) => ({ phase: value, state: stateOf(context) }),
     events:
       inputs &&

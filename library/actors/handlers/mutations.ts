@@ -5,6 +5,7 @@ import {
   checkTimersOfState,
   failedRunIn,
   fromJson,
+  type HandlersContext,
   type Log,
   type MutationEnd,
   type MutationRun,
@@ -87,7 +88,7 @@ export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
       changes: logged.end(),
       sends: sends?.end(record, logs && { logs, made: run.repeated }),
     };
-    const storedState = storedForm(state, 'state');
+    const storedState = checkedState(code, state, context);
     if (record) checkTimersOfState(record, storedState, code.kind(), now);
     seal();
     return { returned, storedState };
@@ -97,6 +98,13 @@ export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
   } finally {
     ending.how ??= 'returned';
   }
+}
+
+/** The stored form of the state that a function leaves. Throws if that is too large, or does not fit the schema. */
+export function checkedState(code: KindCode, state: object, { fields }: HandlersContext): unknown {
+  const stored = storedForm(state, 'state');
+  code.kind().dataSchema?.check({ state: stored, fields });
+  return stored;
 }
 
 function cannotCall(): never {

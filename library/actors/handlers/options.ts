@@ -10,7 +10,7 @@ import {
   toJson,
 } from '../../../actors/machines/index.ts';
 import { KIND_OPTIONS, type UserKindOptions, type UserState } from '../../../actors/resources/index.ts';
-import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
+import { isStandardSchema, type StandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import type { Plain } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
@@ -64,6 +64,7 @@ type Shared = (typeof SHARED)[number];
 
 export const HANDLERS_OPTIONS = fields<HandlersOptions<object, object>>({
   state: mandatory(must('a plain object', isPlainObject)),
+  stateSchema: KIND_OPTIONS.fields.contextSchema,
   mutations: mapOf(ofType('function')),
   handlers: must('an object of functions', (all) => Object(all) === all),
   queries: mapOf(ofType('function')),
@@ -101,6 +102,11 @@ export interface CommonOptions<
 > extends KindOptions {
   /** A new actor starts with this state. Existing actors get each field that a later release adds, at any depth. */
   readonly state: State;
+  /**
+   * The state must fit this Standard Schema, and has its type. A call that breaks it fails, and a stored actor that does
+   * not fit is never run. By default, `state` declares the fields.
+   */
+  readonly stateSchema?: StandardSchema;
   /**
    * These synchronous functions change the state, and must have no outside effects. Waiting calls share a commit, which
    * makes them faster than handlers. Default: none.

@@ -1,0 +1,251 @@
+// The options `stateSchema` and `contextSchema`: what fits, and that no code runs on an actor that does not.
+import { defineHandlers, defineKind } from 'troupe/actors';
+import { assign, createMachine } from 'xstate';
+import { z } from 'zod';
+import { DataSchema } from '../../../actors/machines/index.ts';
+import { publicSnapshot } from '../../../library/http/snapshots.ts';
+import { recordAt, startKinds } from '../../support/user-kinds.ts';
+
+const KEY = 'accounts_actors_troupe_dev.default.ada';
+const item = z.object({ cents: z.number() });
+const date = (ms: number) => ({ $troupe: 'Date', value: new Date(ms).toISOString() });
+const map = (value: object) => ({ $troupe: 'Map', value: [['key', value]] });
+const fail = () => {
+  throw new Error('broken');
+};
+
+test.each<[z.ZodType, unknown, string | undefined]>([
+  [z.array(item), [{ cents: 1 }], undefined],
+  [
+    z.array(item),
+    [{ cents: 1 }, { cents: '1' }],
+    'context.value[1].cents does not fit contextSchema: Invalid',
+  ],
+  [
+    z.array(item),
+    [{ cents: 1, paid: true }],
+    'value[0].paid does not fit contextSchema: the schema does not',
+  ],
+  [z.looseObject({}), { paid: true }, undefined],
+  [z.number().optional(), undefined, undefined],
+  [z.number().default(3), 1, undefined],
+  [z.number().default(3), undefined, 'a default of the schema is not stored'],
+  [z.object({ cents: z.number().default(3) }), {}, 'value.cents does not fit contextSchema: it is missing'],
+  [z.coerce.number(), '1', 'the schema changes this value'],
+  [item.catch({ cents: 0 }), null, 'the schema changes this value'],
+  [item.transform(() => null), { cents: 0 }, 'the schema changes this value'],
+  [z.array(item).transform((all) => [...all, ...all]), [{ cents: 0 }], 'the schema changes this value'],
+  [z.object({}).transform(() => []), {}, 'the schema changes this value'],
+  [z.object({}).transform(() => new Map()), {}, 'the schema changes this value'],
+  [z.coerce.date(), date(1), undefined],
+  [z.date().transform(() => new Date(0)), date(1), 'the schema changes this value'],
+  [z.map(z.string(), item), map({ cents: 1 }), undefined],
+  [z.map(z.string(), item), map({ cents: 1, paid: true }), 'context.value[0][1].paid does not fit'],
+  [z.number().refine(async () => true), 1, 'validates asynchronously'],
+])('case %#: only data that the schema returns unchanged fits', (schema, value, expected) => {
+  const declared = new DataSchema(z.object({ value: schema }), { hasObject: false });
+  const message = declared.misfitIn({ value })?.message;
+  expect(message).toEqual(expected && expect.stringContaining(expected));
+});
+
+test('a schema that throws fits nothing, and the object of a kind with a spec is not checked', () => {
+  const throwing = new DataSchema({ '~standard': { version: 1, validate: fail } }, { hasObject: false });
+  expect(throwing.misfitIn({})?.message).toContain('the schema throws: broken');
+  expect(new DataSchema(item, { hasObject: true }).misfitIn({ cents: 1, object: {} })).toBeUndefined();
+});
+
+test('a definition is refused for an initial state that does not fit, and for an asynchronous schema', () => {
+  const handlers = (stateSchema: any) => () =>
+    defineHandlers({ kind: 'Account', state: { cents: 0, tip: 0 }, stateSchema, mutations: { touch() {} } });
+  expect(handlers(item)).toThrow('Account: the initial state.tip does not fit stateSchema');
+  expect(handlers({})).toThrow('a Standard Schema');
+  const contextSchema = z.object({}).refine(async () => true);
+  expect(() => defineKind({ kind: 'Account', machine: createMachine({}), contextSchema })).toThrow(
+    'asynchronously',
+  );
+});
+
+test('the schema gives the type of the state', async () => {
+  const Account = defineHandlers({
+    kind: 'Account',
+    stateSchema: z.object({
+      plan: z.enum(['free', 'pro']),
+      items: z.array(item),
+      since: z.date().optional(),
+    }),
+    state: { plan: 'free', items: [] },
+    mutations: {
+      buy({ state }, cents: number) {
+        state.since ??= new Date(5);
+        state.items.push({ cents });
+        return state.plan;
+      },
+      spoil({ state }) {
+        // @ts-expect-error The schema has no such plan.
+        state.plan = 'gold';
+      },
+    },
+  });
+  const { run, api } = await startKinds(Account);
+  const plan: 'free' | 'pro' = await run(Account.of(api, 'ada').buy(3));
+  expect(plan).toBe('free');
+  // @ts-expect-error The initial state lacks a field.
+  expect(() => defineHandlers({ kind: 'A', stateSchema: item, state: {}, mutations: { a() {} } })).toThrow();
+  const machine = createMachine({ context: { cents: '' } });
+  // @ts-expect-error The machine has another type.
+  defineKind({ kind: 'A', machine, contextSchema: item });
+});
+
+/** The data that the kind's functions have seen. */
+let seen: any[] = [];
+const see = (data: any) => {
+  seen.push({ ...data });
+  return { ...data };
+};
+
+const SORTS = {
+  mutation: (stateSchema: any, state: any): any =>
+    defineHandlers({
+      kind: 'Account',
+      stateSchema,
+      state,
+      mutations: { set: ({ state }, input: object) => see(Object.assign(state, input)) && 1 },
+      queries: { read: ({ state }) => see(state) },
+      schedules: { tick: { cron: '* * * * *', event: { type: 'set', input: {} } } },
+      publicState: see,
+    }),
+  handler: (stateSchema: any, state: any): any =>
+    defineHandlers({
+      kind: 'Account',
+      stateSchema,
+      state,
+      handlers: { set: async ({ state }, input: object) => see(Object.assign(state, input)) && 1 },
+      queries: { read: ({ state }) => see(state) },
+      schedules: { tick: { cron: '* * * * *', event: { type: 'set', input: {} } } },
+      publicState: see,
+    }),
+  machine: (contextSchema: any, context: any): any =>
+    defineKind({
+      kind: 'Account',
+      contextSchema,
+      machine: createMachine({
+        context,
+        on: {
+          set: { actions: assign(({ context, event }) => see({ ...context, ...event.input })) },
+          'object.deleted': { actions: ({ context }) => void see(context) },
+        },
+        always: { guard: ({ context }) => !see(context), actions: assign({}) },
+      }),
+      status: ({ context }) => see(context),
+      replies: { read: ({ context }) => see(context) },
+      schedules: { tick: { cron: '* * * * *', event: { type: 'set', input: {} } } },
+      publicContext: ({ context }) => see(context),
+    }),
+};
+
+describe.each(Object.entries(SORTS))('a %s', (sort, define) => {
+  async function start(schema: z.ZodType, initial: object) {
+    const Account = define(schema, initial);
+    const { run, serve, api, service, world } = await startKinds(Account);
+    const actor = api.actor(Account, 'ada') as any;
+    const call = (type: string, input?: object): Promise<any> =>
+      run(sort === 'machine' ? actor.ask({ type, input }) : Account.of(api, 'ada')[type](input));
+    const edit = (data: object) => run(actor.edit({ context: sort === 'machine' ? data : { state: data } }));
+    const stuck = async () => (await recordAt(world, KEY))!.actor.stuck;
+    return { run, serve, api, service, world, call, edit, stuck };
+  }
+
+  test('that breaks the schema fails like an exception, and so does an edit', async () => {
+    const { call, edit, stuck } = await start(item, { cents: 0 });
+    await call('set', { cents: 5 });
+    for (const data of [{ cents: 'many' }, { tip: 1 }]) {
+      const message = expect.stringContaining(`.${Object.keys(data)[0]} does not fit`);
+      await expect(call('set', data)).rejects.toMatchObject({ code: 'STEP_FAILED', message });
+      await expect(edit(data)).rejects.toMatchObject({ code: 'INVALID', message });
+    }
+    expect([await call('read'), await stuck()]).toEqual([{ cents: 5 }, undefined]);
+  });
+
+  test('gets the initial value of a field that the schema gains', async () => {
+    const { call, run, serve, service } = await start(item, { cents: 0 });
+    await call('set', { cents: 5 });
+    await run(service.stop());
+    await serve('s2', [define(item.extend({ tip: z.number() }), { cents: 0, tip: 1 })]);
+    expect(await call('read')).toEqual({ cents: 5, tip: 1 });
+  });
+
+  describe('on an actor that does not fit a change which no digest shows', () => {
+    async function startWithMisfit() {
+      const all = await start(item, { cents: 0 });
+      await all.call('set', { cents: -5 });
+      await all.run(all.service.stop());
+      seen = [];
+      const definition = define(
+        item.refine(({ cents }) => cents >= 0),
+        { cents: 0 },
+      );
+      await all.serve('s2', [definition]);
+      return { ...all, definition };
+    }
+
+    test('does not run, and the actor is stuck until an edit', async () => {
+      const { call, edit, stuck, world, definition } = await startWithMisfit();
+      await world.clock.advance(200_000);
+      expect(await stuck()).toContainEqual(expect.objectContaining({ reason: 'Unreadable' }));
+      await expect(call('read')).rejects.toThrow('does not fit');
+      await expect(call('set', { cents: 1 })).rejects.toThrow('does not fit');
+      const target = {
+        definition,
+        id: { plural: definition.kind.plural, namespace: 'default', name: 'ada' },
+      };
+      const record = await recordAt(world, KEY);
+      expect(() => publicSnapshot(target, { revision: 1, record }, 0)).toThrow('does not fit');
+      expect(seen).toEqual([]);
+      await edit({ cents: 7 });
+      expect([await call('read'), await stuck()]).toEqual([{ cents: 7 }, undefined]);
+    });
+
+    test('does not run when the actor is deleted', async () => {
+      const { api, run, world } = await startWithMisfit();
+      await expect(run(api.delete('accounts', 'ada'))).rejects.toThrow('does not fit');
+      for (let tries = 0; tries < 20 && (await recordAt(world, KEY)); tries += 1)
+        await run(api.delete('accounts', 'ada').catch(() => {}));
+      expect([await recordAt(world, KEY), seen]).toEqual([undefined, []]);
+    });
+  });
+
+  test('leaves an actor that does not fit to the former release, and lists it once that has stopped', async () => {
+    const { call, run, serve, service, stuck, world } = await start(
+      item.extend({ since: z.number().optional() }),
+      { cents: 0 },
+    );
+    await serve('s2', [define(item.extend({ startedAt: z.number().optional() }), { cents: 0 })]);
+    await call('set', { since: 5 }).catch(() => {});
+    await run(service.stop());
+    seen = [];
+    await world.clock.advance(200_000);
+    const record = await recordAt(world, KEY);
+    expect(JSON.stringify(record!.actor.context)).toContain('"since":5');
+    expect([(await stuck())?.[0]?.reason, seen]).toEqual(['Unreadable', []]);
+  });
+});
+
+test('a machine that has ended gets the initial value of a field that the schema gains', async () => {
+  const define = (contextSchema: any, context: object): any => {
+    const states = { open: { on: { end: 'ended' } }, ended: { type: 'final' } } as const;
+    return defineKind({
+      kind: 'Account',
+      contextSchema,
+      machine: createMachine({ context, initial: 'open', states }),
+    });
+  };
+  const Account = define(item, { cents: 0 });
+  const { run, serve, api, service } = await startKinds(Account);
+  await run(api.actor(Account, 'ada').send({ type: 'end' } as never));
+  await run(service.stop());
+  await serve('s2', [define(item.extend({ tip: z.number() }), { cents: 0, tip: 1 })]);
+  expect((await run(api.get('accounts', 'ada'))).status).toEqual({
+    phase: 'ended',
+    context: { cents: 0, tip: 1 },
+  });
+});
