@@ -4,7 +4,12 @@ import { createServer, type Socket } from 'node:net';
 import { setFlagsFromString } from 'node:v8';
 import { linesOf } from '../../drivers/dns/real-framing.ts';
 import { IsolationProxy } from '../../drivers/network/nats-isolation/proxy.ts';
-import type { ProxyCalls, ProxyReply, ProxyRequest } from '../../drivers/network/nats-proxy-protocol.ts';
+import {
+  EXIT_DRAIN_MS,
+  type ProxyCalls,
+  type ProxyReply,
+  type ProxyRequest,
+} from '../../drivers/network/nats-proxy-protocol.ts';
 import { PodListeners } from '../../drivers/network/pod-listeners.ts';
 import { collectStreamBuffers } from '../heap.ts';
 
@@ -22,7 +27,8 @@ const calls: ProxyCalls = {
   release: (uid) => proxy.release(uid),
   retain: (uids) => proxy.retain(uids),
   listen: () => listeners.open(podCIDR, Number(port), (socket) => proxy.serve(socket)),
-  closeConnections: (uid, openAt) => void proxy.closeConnections(uid, openAt),
+  closeConnections: (uid, openAt) => proxy.closeConnections(uid, openAt),
+  drain: (uid, options) => proxy.drain(uid, options),
   traffic: () => [...proxy.traffic()],
 };
 
@@ -52,4 +58,5 @@ if (!socketPath) throw new Error('this program is started by an agent of the sam
 // Another thread would free the buffers too late on a busy computer.
 setFlagsFromString('--no-concurrent-array-buffer-sweeping');
 collectStreamBuffers(COLLECTION_BYTES);
+process.once('SIGTERM', () => void proxy.drainAll(EXIT_DRAIN_MS).then(() => process.exit()));
 createServer((socket) => void serveAgent(socket)).listen(socketPath);

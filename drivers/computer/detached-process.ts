@@ -9,12 +9,19 @@ import { readFile, rm, writeFile } from 'node:fs/promises';
 import { createConnection, type Socket } from 'node:net';
 import { setPriority } from 'node:os';
 import { basename, dirname, join } from 'node:path';
+import { addAbortSignal } from 'node:stream';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
 import { packageFile } from '../../messaging/system/index.ts';
 import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
 import { isRunning } from '../../messaging/system/process-state.ts';
-import { allProcesses, commandLine, killAndWait, processPolling } from '../../messaging/system/processes.ts';
+import {
+  allProcesses,
+  commandLine,
+  killAndWait,
+  processPolling,
+  signalProcess,
+} from '../../messaging/system/processes.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { linesOf } from '../dns/real-framing.ts';
 import { protectFromOomKiller } from '../runtime/oom-score.ts';
@@ -33,6 +40,8 @@ export interface DetachedProgram {
   readonly folder: string;
   readonly environment: () => NodeJS.ProcessEnv;
   readonly limits: { readonly startMs: number; readonly silenceMs: number };
+  /** If set, an outdated process gets SIGTERM, and this long to exit before it is killed. */
+  readonly graceMs?: number;
 }
 
 export interface DetachedOptions {
@@ -115,7 +124,7 @@ export async function connectDetached(
       throw new TroupeError('TIMEOUT', `${program.title} was not responding, and was killed`);
     },
     outdated,
-    killOutdated: () => kill(program, outdated.splice(0), options),
+    killOutdated: () => kill(program, outdated.splice(0), options, program.graceMs),
     close: () => socket.destroy(),
   };
 }
@@ -131,6 +140,23 @@ export async function notifyDetached(
     ?.resume()
     .unref()
     .end(`${JSON.stringify(message)}\n`);
+}
+
+/**
+ * Sends a message that takes long on a connection of its own, so that the health check does not wait behind it. Resolves
+ * when the process has replied or exited, or when `signal` is aborted.
+ */
+export async function awaitDetached(
+  program: DetachedProgram,
+  options: Pick<DetachedOptions, 'directory'>,
+  message: unknown,
+  signal: AbortSignal,
+): Promise<void> {
+  const socket = await connect(pathsOf(program, options).socket);
+  if (!socket) return;
+  addAbortSignal(signal, socket).write(`${JSON.stringify(message)}\n`);
+  await repliesOf(socket, undefined)();
+  socket.destroy();
 }
 
 /** Returns a function that waits for one more reply. That is undefined once the socket has closed. */
@@ -238,9 +264,14 @@ async function kill(
   program: DetachedProgram,
   pids: readonly number[],
   { bridge, clock }: DetachedOptions,
+  graceMs?: number,
 ): Promise<void> {
-  const current = pids.filter((pid) => isProcessOf(program, pid, bridge));
-  await killAndWait(current, clock, EXIT_MS);
+  const current = () => pids.filter((pid) => isProcessOf(program, pid, bridge));
+  if (graceMs !== undefined) {
+    for (const pid of current()) signalProcess(pid, 'SIGTERM');
+    await poll(processPolling(clock, graceMs), undefined, () => !pids.some(isRunning));
+  }
+  await killAndWait(current(), clock, EXIT_MS);
 }
 
 async function exitError({ title }: DetachedProgram, what: string, logPath: string): Promise<TroupeError> {

@@ -3,11 +3,17 @@
 import { exponential, keepRunning } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { PodCredential } from '../../schemas/protocols/nats-identity.ts';
-import type { PodTraffic } from '../../schemas/protocols/nats-traffic.ts';
+import type { PodDrain, PodTraffic } from '../../schemas/protocols/nats-traffic.ts';
 import type { Servers } from '../network/nats-isolation/upstream.ts';
-import { PROXY_PORT, type ProxyCalls, type ProxyReply } from '../network/nats-proxy-protocol.ts';
+import {
+  EXIT_DRAIN_MS,
+  PROXY_PORT,
+  type ProxyCalls,
+  type ProxyReply,
+} from '../network/nats-proxy-protocol.ts';
 import type { NodeProxy, ProxyTarget } from '../network/nats-relay.ts';
 import {
+  awaitDetached,
   connectDetached,
   type DetachedConnection,
   type DetachedOptions,
@@ -35,6 +41,7 @@ const PROXY: DetachedProgram = {
     NODE_OPTIONS: PROXY_NODE_OPTIONS,
   }),
   limits: { startMs: 30_000, silenceMs: 10_000 },
+  graceMs: EXIT_DRAIN_MS + 1_000,
 };
 
 export function natsProxyProcesses(bridge: string): number[] {
@@ -83,11 +90,17 @@ export class NatsProxyProcess implements NodeProxy {
   }
 
   release(uid: string): void {
-    if (this.pods.delete(uid)) void this.tell('release', uid);
+    // A process that has failed has no pods, so there is nothing to repeat.
+    if (this.pods.delete(uid))
+      this.connecting?.then((connection) => call(connection, 'release', uid)).catch(() => {});
   }
 
   closeConnections(uid: string, openAt: number): Promise<void> {
-    return this.tell('closeConnections', uid, openAt);
+    return this.waitFor('closeConnections', uid, openAt);
+  }
+
+  drain(uid: string, options: PodDrain): Promise<void> {
+    return this.waitFor('drain', uid, options);
   }
 
   async traffic(): Promise<ReadonlyMap<string, PodTraffic>> {
@@ -96,12 +109,13 @@ export class NatsProxyProcess implements NodeProxy {
     return new Map(await call(await this.connecting, 'traffic'));
   }
 
-  /** A process that has failed has neither pods nor connections, so there is nothing to repeat. */
-  private async tell<Name extends keyof ProxyCalls>(
+  /** A process that hangs is killed by the health check, which ends the wait. */
+  private async waitFor<Name extends keyof ProxyCalls>(
     name: Name,
     ...args: Parameters<ProxyCalls[Name]>
   ): Promise<void> {
-    await this.connecting?.then((connection) => call(connection, name, ...args)).catch(() => {});
+    await this.connecting?.catch(() => {});
+    await awaitDetached(PROXY, this.options, { name, args }, this.options.signal);
   }
 
   private connect(): Promise<DetachedConnection> {

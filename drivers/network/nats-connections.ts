@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { runProgram } from '../../messaging/system/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
+export const LOOPBACK = /^(localhost|::1?|0\.0\.0\.0|127(\.\d+){3})$/;
 const NATS_PORT = 4_222;
 const DEFAULT_PORTS: Readonly<Record<string, number>> = { 'ws:': 80, 'wss:': 443 };
 /** A connection without traffic for this long probably has no request in flight. */

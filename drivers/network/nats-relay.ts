@@ -8,11 +8,12 @@ import type { ConnectedPod, NatsConnections, NatsRelay, ProxyRoute } from '../..
 import { TroupeError } from '../../schemas/errors.ts';
 import { gatewayAddress } from '../../schemas/pod-gateway.ts';
 import type { PodCredential } from '../../schemas/protocols/nats-identity.ts';
-import type { PodTraffic } from '../../schemas/protocols/nats-traffic.ts';
+import type { PodDrain, PodTraffic } from '../../schemas/protocols/nats-traffic.ts';
 import {
   abortSockets,
   addressOf,
   closeAccepted,
+  LOOPBACK,
   parseUrl,
   type ServerAddress,
   socketInodes,
@@ -22,7 +23,6 @@ import { dialServer, type Servers } from './nats-isolation/upstream.ts';
 import { PROXY_PORT } from './nats-proxy-protocol.ts';
 import { PodListeners } from './pod-listeners.ts';
 
-const LOOPBACK = /^(localhost|::1?|0\.0\.0\.0|127(\.\d+){3})$/;
 /** Pods that start within this time share one look at the servers. */
 const INSPECTION_MS = 30_000;
 const CONNECT_MS = 3_000;
@@ -43,6 +43,7 @@ export interface NodeProxy {
   admit(uid: string, credential: PodCredential): Promise<Omit<PodCredential, 'servers'>>;
   release(uid: string): void;
   closeConnections(uid: string, openAt: number): Promise<void>;
+  drain(uid: string, options: PodDrain): Promise<void>;
   traffic(): Promise<ReadonlyMap<string, PodTraffic>>;
 }
 
@@ -130,6 +131,10 @@ export class RealNatsRelay implements NatsRelay {
     this.proxy?.release(uid);
   }
 
+  async drain(uid: string, options: PodDrain): Promise<void> {
+    if (this.proxy?.has(uid)) await this.proxy.drain(uid, options);
+  }
+
   async traffic(): Promise<ReadonlyMap<string, PodTraffic>> {
     return this.proxy?.traffic() ?? new Map();
   }
@@ -202,7 +207,9 @@ async function routeTo(urls: readonly string[], bridge: string): Promise<ProxyRo
 
 /** A server that is down is no reason for a pod to wait. */
 async function refuseClientCertificates(target: Servers): Promise<void> {
-  const upstream = await dialServer(target.servers[0]!, target).catch(() => undefined);
+  const upstream = await dialServer(target.servers[0]!, target, AbortSignal.timeout(CONNECT_MS)).catch(
+    () => undefined,
+  );
   upstream?.socket.destroy();
   if (upstream?.info.tls_verify)
     throw new TroupeError(

@@ -2,8 +2,10 @@
 import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
+import { orElse } from '../../schemas/errors.ts';
 import { contains } from '../../schemas/ipv4-range.ts';
 import { gatewayAddress } from '../../schemas/pod-gateway.ts';
+import { refuse } from './nats-isolation/refusal.ts';
 
 const MAX_CONNECTIONS = 4_096;
 const MAX_POD_CONNECTIONS = 256;
@@ -46,26 +48,31 @@ export class PodListeners {
     server.on('error', () => {});
   }
 
-  /** A deleted pod does not close its connections, but the server does when its pings get no reply. */
   private accept(socket: Socket, podCIDR: string, serve: Serve): void {
     const source = socket.remoteAddress ?? '';
     socket.on('error', () => {});
     const open = [...this.sockets.values()].filter((other) => other === source).length;
     const limit = this.sockets.size < MAX_CONNECTIONS / 2 ? MAX_POD_CONNECTIONS : RESERVED_CONNECTIONS;
-    if (!isOnThisNode(source, podCIDR) || open >= limit) return void socket.destroy();
+    if (!isOnThisNode(source, podCIDR)) return void socket.destroy();
+    if (open >= limit) {
+      const when = limit === MAX_POD_CONNECTIONS ? '' : ` while its node has ${MAX_CONNECTIONS / 2} or more`;
+      refuse(socket, `maximum connections exceeded: a pod may have ${limit} connections to NATS${when}`);
+      return;
+    }
     this.sockets.set(socket, source);
     socket.on('close', () => this.sockets.delete(socket));
     serve(socket);
   }
 }
 
+/** Listing the interfaces needs a file descriptor, and a connection may have taken the last one. */
+export function ownAddresses(): string[] {
+  return Object.values(orElse({}, networkInterfaces)).flatMap(
+    (one) => one?.map(({ address }) => address) ?? [],
+  );
+}
+
 /** Other computers can route to the bridge address. `hostNetwork` pods use any address of this computer. */
 export function isOnThisNode(source: string, podCIDR: string): boolean {
-  if (source !== '' && contains(podCIDR, `${source}/32`)) return true;
-  try {
-    return Object.values(networkInterfaces()).some((own) => own?.some(({ address }) => address === source));
-  } catch {
-    // Listing the interfaces needs a file descriptor, and the connection may have taken the last one.
-    return false;
-  }
+  return (source !== '' && contains(podCIDR, `${source}/32`)) || ownAddresses().includes(source);
 }

@@ -65,6 +65,13 @@ export type ConsumerTraffic = Counted<DeliveryCounts> & {
   readonly ackMs?: number;
 };
 
+/** How the proxy lets a pod finish its requests. */
+export interface PodDrain {
+  readonly withinMs: number;
+  /** If true, the pod keeps getting requests, and only those that it has already are awaited. */
+  readonly keepsQueues?: boolean;
+}
+
 export interface TrafficRefusal {
   /** `reply` and `deliver` are subjects that a message names. */
   readonly operation: 'publish' | 'subscribe' | 'reply' | 'deliver' | 'header';

@@ -92,11 +92,14 @@ export type Run = t.TypeOf<typeof Run>;
 /** `tokens`: names the key that must have signed the pods' ServiceAccount tokens. */
 export const TokenKey = t.type({ keyId: t.string }, 'TokenKey');
 
-/** `stop`: terminates a pod. The agent replies with `gone: true` once the pod is fully removed. */
+/**
+ * `stop`: terminates a pod. The agent replies with `gone: true` once the pod is fully removed. `isLastReplica` means
+ * that no other pod can take its NATS requests.
+ */
 export const Stop = t.intersection(
   [
     t.type({ uid: t.string, namespace: t.string, name: t.string, graceSeconds: t.number, fence: t.number }),
-    t.partial({ origin: PodOrigin }),
+    t.partial({ origin: PodOrigin, isLastReplica: t.boolean }),
   ],
   'Stop',
 );

@@ -7,6 +7,7 @@ import { exponential, poll, retryUntilAborted } from '../../../messaging/retry.t
 import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { SHARES_UNAVAILABLE } from '../../../schemas/node.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
+import type { PodDrain } from '../../../schemas/protocols/nats-traffic.ts';
 import { MemoryCgroups } from '../ports/memory-cgroups.ts';
 import type { MetricsServer, PodMeter } from '../ports/metrics.ts';
 import type { Agent, ManagedAgent } from './agent-handle.ts';
@@ -143,8 +144,8 @@ class RunningAgent implements ManagedAgent {
       natsIdentities: options.natsRelay && { client, bus, relay: options.natsRelay },
       secretsOnDisk: options.secretsOnDisk,
       services,
-      drainEndpoints: (pod: Pod, sandbox: SandboxInfo | undefined, maxMs: number) =>
-        this.networking.drainPod(pod, sandbox, maxMs),
+      drainEndpoints: (pod: Pod, sandbox: SandboxInfo | undefined, drain: PodDrain) =>
+        this.networking.drainPod(pod, sandbox, drain),
       prober,
       keptLogs: new KeptLogs({ ...own, deletedAmong: client.deletedNamespaces }),
       recordEvent: this.recordEvent,
@@ -436,7 +437,7 @@ class RunningAgent implements ManagedAgent {
     const leaving = [...this.podWorkers.workers()].filter(({ pod }) => shutdownGroupOf(pod) === group);
     await Promise.all(
       leaving.map(({ pod, state }) =>
-        this.networking.drainPod(pod, state.context.sandbox, this.limits.drainMs),
+        this.networking.drainPod(pod, state.context.sandbox, { withinMs: this.limits.drainMs }),
       ),
     );
   }

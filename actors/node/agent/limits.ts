@@ -114,7 +114,10 @@ export interface AgentLimits {
   readonly rulesCheckMs: number;
   /** Failed attempts to announce load balancer addresses before the node reports it and other nodes take over. */
   readonly addressAttempts: number;
-  /** Before a Service's pod is stopped, the maximum wait for all nodes to stop routing new connections to it. */
+  /**
+   * Before a Service's pod is stopped, the maximum wait for all nodes to stop routing new connections to it. With 0, a
+   * pod's NATS requests are not drained either.
+   */
   readonly drainMs: number;
   /** The shorter wait for a node that did not reply last time. */
   readonly drainUnresponsiveMs: number;

@@ -4,6 +4,7 @@
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bus, Clock, Trace } from '../../../messaging/ports.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
+import type { PodDrain } from '../../../schemas/protocols/nats-traffic.ts';
 import type { TokenRequest, TokenRequestSpec } from '../../../schemas/service-account.ts';
 import { type EventDetails, Stepper } from '../../machines/index.ts';
 import type { InvolvedObject } from '../../resources/index.ts';
@@ -83,10 +84,10 @@ export interface NodeScope {
   /** Services of the cluster, with their endpoints. */
   readonly services: ServiceView;
   /**
-   * Resolves when no node routes new Service connections to the pod and it has accepted the pending ones, or after
-   * `maxMs`.
+   * Resolves when no node routes new Service connections to the pod, it has accepted the pending ones and it owes no
+   * reply over NATS, or after `withinMs`.
    */
-  readonly drainEndpoints: (pod: Pod, sandbox: SandboxInfo | undefined, maxMs: number) => Promise<void>;
+  readonly drainEndpoints: (pod: Pod, sandbox: SandboxInfo | undefined, drain: PodDrain) => Promise<void>;
   /** Resolves when the pod's NetworkPolicies are enforced; undefined if there is nothing to wait for. */
   readonly enforcePolicies?: (pod: PodToIsolate) => Promise<void> | undefined;
   /** Resolves when `resolver` has the cluster's DNS server; undefined if there is nothing to wait for. */

@@ -1,7 +1,7 @@
 // The Service routes of one node, and the port that installs them on the computer. Their addresses and names are
 // already validated and safe to use in packet filter rules.
 import type { PodCredential } from '../../../schemas/protocols/nats-identity.ts';
-import type { PodTraffic } from '../../../schemas/protocols/nats-traffic.ts';
+import type { PodDrain, PodTraffic } from '../../../schemas/protocols/nats-traffic.ts';
 
 /** The address and port of one endpoint, usually a pod. */
 export interface Target {
@@ -111,6 +111,11 @@ export interface NatsRelay {
   isolate?(uid: string, credential: PodCredential, isSaved?: boolean): Promise<PodCredential>;
   /** Forgets the pod's credential, if it has one. */
   release?(uid: string): void;
+  /**
+   * Ends an isolated pod's queue subscriptions, and resolves when it owes no reply. Never rejects.
+   * @internal
+   */
+  drain?(uid: string, options: PodDrain): Promise<void>;
   /**
    * The counts of the isolated pods, by UID. Rejects while the proxy does not run.
    * @internal

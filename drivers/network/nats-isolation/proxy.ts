@@ -3,12 +3,17 @@
 // credential. The server therefore still enforces permissions, expiry and revocation.
 import type { Socket } from 'node:net';
 import { lineOf } from '../../../messaging/nats/frames.ts';
-import { isWebSocketUrl } from '../../../messaging/nats/websocket.ts';
+import type { Clock } from '../../../messaging/ports.ts';
+import { systemClock } from '../../../messaging/system/clock.ts';
 import type { PodCredential } from '../../../schemas/protocols/nats-identity.ts';
-import type { PodTraffic } from '../../../schemas/protocols/nats-traffic.ts';
-import { closeAccepted } from '../nats-connections.ts';
-import { Connection, close, errorLine } from './connection.ts';
+import type { PodDrain, PodTraffic } from '../../../schemas/protocols/nats-traffic.ts';
+import { ownAddresses } from '../pod-listeners.ts';
+import { Connection } from './connection.ts';
+import { drain, untilQuiet } from './drain.ts';
 import { PodRecord } from './pod-record.ts';
+import { refuse } from './refusal.ts';
+import { type PoolOptions, ServerPool } from './server-pool.ts';
+import { Turns } from './turns.ts';
 import { dialServer, type Servers, type Upstream } from './upstream.ts';
 import { Users } from './users.ts';
 
@@ -16,98 +21,125 @@ import { Users } from './users.ts';
 const HIDDEN_INFO = /^tls_|connect_urls$/;
 /** A program opens its subscriptions in a burst. */
 const CHANGE_DELAY_MS = 20;
+/** How long a pod has for its replies, before the proxy closes a connection of its own accord. */
+const CLOSE_DRAIN_MS = 10_000;
+
+interface AdmittedPod {
+  readonly record: PodRecord;
+  readonly turns: Turns;
+  /** Each with the epoch time of its login. */
+  readonly connections: Map<Connection, number>;
+}
 
 export class IsolationProxy {
   /** Called soon after `isOpen` has changed for one of the pod's subscriptions or consumers. */
   onSubscribed: (pod: string) => void = () => {};
   private readonly users = new Users();
-  /** By pod. */
-  private readonly records = new Map<string, PodRecord>();
-  /** By the pod's socket. */
-  private readonly logins = new Map<Socket, { pod: string; at: number; connection: Connection }>();
+  private readonly clock: Clock;
+  private readonly pool: ServerPool;
+  /** By UID. */
+  private readonly pods = new Map<string, AdmittedPod>();
   /** The pods for which `onSubscribed` is due. */
   private readonly changed = new Set<string>();
-  /** From the newest credential. A server greets a client before that says who it is, so all pods share these. */
-  private target: Servers = { servers: [] };
-  /** The servers that the last one announced, such as members that joined after the credentials were issued. */
-  private announced: readonly string[] = [];
-  /** Where the servers have moved, until a credential says so. */
-  private expected: Servers | undefined;
-  private lastReached: string | undefined;
-  /** Set while no server responds. */
-  private dialFailure: string | undefined;
+  private lastGreeting: Buffer | undefined;
+
+  constructor(options: Partial<PoolOptions> = {}) {
+    this.clock = options.clock ?? systemClock({ background: true });
+    this.pool = new ServerPool({ dial: dialServer, ownAddresses, ...options, clock: this.clock });
+  }
 
   /** Undefined for a pod that is not admitted. */
   trafficOf(pod: string): PodTraffic | undefined {
-    const traffic = this.records.get(pod)?.read();
+    const traffic = this.pods.get(pod)?.record.read();
+    const { failure } = this.pool;
     // A client says who it is only after a server has greeted it, so a failed attempt belongs to no pod.
-    if (!traffic?.lost || traffic.lost.by === 'pod' || !this.dialFailure) return traffic;
-    return { ...traffic, lost: { at: traffic.lost.at, by: 'server', reason: this.dialFailure } };
+    if (!traffic?.lost || traffic.lost.by === 'pod' || !failure) return traffic;
+    return { ...traffic, lost: { at: traffic.lost.at, by: 'server', reason: failure } };
   }
 
   /** For each admitted pod. */
   traffic(): Map<string, PodTraffic> {
-    return new Map([...this.records.keys()].map((pod) => [pod, this.trafficOf(pod)!]));
+    return new Map([...this.pods.keys()].map((pod) => [pod, this.trafficOf(pod)!]));
   }
 
   /** New connections go to these, until the next call or admission. */
-  setServers({ servers, ca, tlsFirst }: Servers): void {
-    this.target = { servers, ca, tlsFirst };
-    if (this.expected?.servers.every((url) => servers.includes(url))) this.expected = undefined;
+  setServers(servers: Servers): void {
+    this.pool.setTarget(servers);
   }
 
   /** Lets pods reconnect to servers that have moved, before an agent and a host have issued new credentials. */
   expect(servers: Servers): void {
-    this.expected = servers;
+    this.pool.expect(servers);
   }
 
-  /** Closes, in a pause of their traffic, the pod's connections that had logged in by `openAt`, an epoch time. */
-  closeConnections(pod: string, openAt: number = Date.now()): Promise<void> {
-    const open = [...this.logins].filter(([, login]) => login.pod === pod && login.at <= openAt);
-    for (const [, { connection }] of open)
-      connection.loss ??= {
+  /** Resolves when the pod has left its queue groups and owes no reply, or after `withinMs`. It stays connected. */
+  async drain(uid: string, options: PodDrain): Promise<void> {
+    const pod = this.pods.get(uid);
+    if (pod) await drain([...pod.connections.keys()], pod.record.requests, options, this.clock);
+  }
+
+  /** Drains all pods, before the process ends. */
+  async drainAll(withinMs: number): Promise<void> {
+    await Promise.all([...this.pods.keys()].map((uid) => this.drain(uid, { withinMs })));
+  }
+
+  /** Drains and then closes the pod's connections that had logged in by `openAt`, an epoch time. */
+  async closeConnections(uid: string, openAt: number = this.clock.now()): Promise<void> {
+    const { clock } = this;
+    const pod = this.pods.get(uid);
+    if (!pod) return;
+    const open = [...pod.connections].flatMap(([connection, at]) => (at <= openAt ? [connection] : []));
+    await untilQuiet(open, clock);
+    await drain(open, pod.record.requests, { withinMs: CLOSE_DRAIN_MS }, clock);
+    for (const connection of open)
+      connection.end({
         by: 'node',
         reason: 'the node closed the connection, so that the program reconnects',
-      };
-    return closeAccepted(open.map(([socket]) => socket));
+      });
   }
 
   /** Replaces the pod's previous credential, and resolves to the substitute, without servers. */
   admit(pod: string, credential: PodCredential): Promise<Omit<PodCredential, 'servers'>> {
     this.setServers(credential);
-    if (!this.records.has(pod)) this.records.set(pod, new PodRecord(() => this.noteChange(pod)));
+    if (!this.pods.has(pod)) {
+      const record = new PodRecord(() => this.noteChange(pod));
+      this.pods.set(pod, { record, turns: new Turns(this.clock), connections: new Map() });
+    }
     return this.users.admit(pod, credential);
   }
 
-  /** The pod can no longer connect, and its counts are gone. */
+  /** The pod loses its connections and its counts, and can no longer connect. */
   release(pod: string): void {
     this.users.forget(pod);
-    this.records.delete(pod);
+    for (const connection of this.pods.get(pod)?.connections.keys() ?? [])
+      connection.end({ by: 'node', reason: 'the pod has terminated' });
+    this.pods.delete(pod);
   }
 
   /** Releases all other pods. */
   retain(pods: readonly string[]): void {
     const kept = new Set(pods);
-    for (const pod of this.records.keys()) if (!kept.has(pod)) this.release(pod);
+    for (const pod of this.pods.keys()) if (!kept.has(pod)) this.release(pod);
   }
 
   /** Serves one connection of a pod. Never rejects. */
   async serve(socket: Socket): Promise<void> {
-    const upstream = await this.dial();
-    if (typeof upstream === 'string') {
-      socket.write(errorLine(upstream));
-      return close(socket);
-    }
+    const closed = new AbortController();
+    socket.on('close', () => closed.abort());
+    const upstream = await this.pool.dial(closed.signal);
+    if (typeof upstream === 'string') return refuse(socket, upstream, this.lastGreeting);
     if (socket.destroyed) return void upstream.socket.destroy();
     const connection: Connection = new Connection(socket, upstream, {
-      greeting: (info) => this.greeting(info),
+      watch: this.pool.watchOf(upstream),
+      greeting: (info) => this.greeting(upstream.url, info),
       logIn: (options) => {
         const { pod, ...login } = this.users.logIn(options, String(upstream.info.nonce));
-        this.logins.set(socket, { pod, at: Date.now(), connection });
-        return { ...login, record: this.records.get(pod)! };
+        const { record, turns, connections } = this.pods.get(pod)!;
+        connections.set(connection, this.clock.now());
+        socket.on('close', () => connections.delete(connection));
+        return { ...login, record, turns };
       },
     });
-    socket.on('close', () => this.logins.delete(socket));
   }
 
   private noteChange(pod: string): void {
@@ -115,37 +147,15 @@ export class IsolationProxy {
     this.changed.add(pod);
     const notify = () => {
       this.changed.delete(pod);
-      if (this.records.has(pod)) this.onSubscribed(pod);
+      if (this.pods.has(pod)) this.onSubscribed(pod);
     };
-    setTimeout(notify, CHANGE_DELAY_MS).unref();
+    this.clock.after(CHANGE_DELAY_MS, notify);
   }
 
-  private greeting(info: Upstream['info']): Buffer {
-    const scheme = /^\w+:\/\//.exec(this.lastReached!)?.[0] ?? '';
-    if (Array.isArray(info.connect_urls) && !isWebSocketUrl(scheme))
-      this.announced = info.connect_urls.map((one) => scheme + one);
-    return lineOf(
-      'INFO',
-      Object.fromEntries(Object.entries(info).filter(([name]) => !HIDDEN_INFO.test(name))),
-    );
-  }
-
-  /** Starts with the server that responded last, since a client waits only seconds. A string is the failure. */
-  private async dial(): Promise<Upstream | string> {
-    const { target, expected } = this;
-    const known = [...(expected?.servers ?? []), ...target.servers, ...this.announced];
-    const failures: string[] = [];
-    for (const url of new Set([...known.filter((one) => one === this.lastReached), ...known])) {
-      try {
-        const upstream = await dialServer(url, expected?.servers.includes(url) ? expected : target);
-        this.lastReached = url;
-        this.dialFailure = undefined;
-        return upstream;
-      } catch (error) {
-        failures.push(`${url}: ${(error as Error).message}`);
-      }
-    }
-    this.dialFailure = `the node cannot reach NATS: ${failures.join('; ')}`;
-    return this.dialFailure;
+  private greeting(url: string, info: Upstream['info']): Buffer {
+    this.pool.learn(url, info);
+    const shown = Object.entries(info).filter(([name]) => !HIDDEN_INFO.test(name));
+    this.lastGreeting = lineOf('INFO', Object.fromEntries(shown));
+    return this.lastGreeting;
   }
 }

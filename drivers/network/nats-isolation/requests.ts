@@ -79,6 +79,15 @@ export class Requests implements Callers {
     return this.waiting.size > 0 && this.waiting.has(subject);
   }
 
+  /** Whether the pod has yet to reply to a request that it had received by that monotonic time. */
+  owes(now: Moment, byMs: number = now.monotonicMs): boolean {
+    this.expire(now);
+    for (const first of this.waiting.values())
+      for (let one: Waiting | undefined = first; one && one.sinceMs <= byMs; one = one.next)
+        if (!one.tally.isObserver) return true;
+    return false;
+  }
+
   lend(reply: string, now: Moment): void {
     this.takeBack(reply);
     this.lent.set(reply, now.monotonicMs + LENT_MS);

@@ -95,6 +95,15 @@ export class Session {
     this.record.disconnect(this.link, loss);
   }
 
+  /** Forgets the queue subscriptions, and returns their IDs. */
+  leaveQueues(): string[] {
+    // Troupe's own client hands its actors over first.
+    if (this.grant.isInboxOnly) return [];
+    const ids = [...this.subscriptions].flatMap(([id, { interest }]) => (interest.queue ? [id] : []));
+    for (const id of ids) this.remove(id);
+    return ids;
+  }
+
   private accept(): void {
     this.isAccepted = true;
     this.record.connect(this.link);

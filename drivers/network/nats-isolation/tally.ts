@@ -105,6 +105,11 @@ export class Tally {
     return this.row.replies === this.counts[SLOT.replies] ? this.row.length : 0;
   }
 
+  /** Whether it has let requests pass, and never replied to one, as a subscriber does that only logs them. */
+  get isObserver(): boolean {
+    return this.counts[SLOT.replies] === 0 && this.counts[SLOT.unanswered]! > 0;
+  }
+
   addUnanswered(now: Moment): void {
     this.row = { length: this.unansweredInRow + 1, replies: this.counts[SLOT.replies]! };
     this.addFailure(SLOT.unanswered, now);

@@ -6,20 +6,24 @@ import { FrameReader, optionsOf } from '../../../messaging/nats/frames.ts';
 import { dialWebSocket, isWebSocketUrl } from '../../../messaging/nats/websocket.ts';
 import type { PodCredential } from '../../../schemas/protocols/nats-identity.ts';
 
-const DIAL_MS = 3_000;
 const NATS_PORT = 4_222;
 
 export type Servers = Pick<PodCredential, 'servers' | 'ca' | 'tlsFirst'>;
 
 export interface Upstream {
+  readonly url: string;
   readonly socket: Socket;
   readonly info: Record<string, unknown>;
 }
 
-export async function dialServer(text: string, { ca, tlsFirst }: Servers): Promise<Upstream> {
+/** Rejects with the signal's reason as soon as that is aborted. */
+export async function dialServer(
+  text: string,
+  { ca, tlsFirst }: Servers,
+  signal: AbortSignal,
+): Promise<Upstream> {
   const url = new URL(text.includes('://') ? text : `nats://${text}`);
   const host = url.hostname.replace(/^\[|\]$/g, '');
-  const signal = AbortSignal.timeout(DIAL_MS);
   let current: Socket | undefined;
   const use = (socket: Socket) => (current = socket.on('error', () => {}));
   const secure = async (socket: Socket) => {
@@ -36,19 +40,19 @@ export async function dialServer(text: string, { ca, tlsFirst }: Servers): Promi
   const open = async (): Promise<Upstream> => {
     if (isWebSocketUrl(text)) {
       const socket = await dialWebSocket(text, { ca }, (stream) => use(stream) && !signal.aborted);
-      return { socket, info: await readInfo(socket, signal) };
+      return { url: text, socket, info: await readInfo(socket, signal) };
     }
     const plain = use(connect({ host, port: Number(url.port) || NATS_PORT, noDelay: true }));
     const socket = tlsFirst ? await secure(plain) : plain;
     const info = await readInfo(socket, signal);
     const needsTls = !tlsFirst && (info.tls_required || info.tls_available || ca || url.protocol === 'tls:');
-    return { socket: needsTls ? await secure(socket) : socket, info };
+    return { url: text, socket: needsTls ? await secure(socket) : socket, info };
   };
   try {
     return await Promise.race([open(), once(signal, 'abort').then(() => Promise.reject(signal.reason))]);
   } catch (error) {
     current?.destroy();
-    throw error;
+    throw signal.aborted ? signal.reason : error;
   }
 }
 

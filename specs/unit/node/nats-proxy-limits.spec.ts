@@ -5,7 +5,10 @@ import { Connection } from '../../../drivers/network/nats-isolation/connection.t
 import { PodRecord } from '../../../drivers/network/nats-isolation/pod-record.ts';
 import { IsolationProxy } from '../../../drivers/network/nats-isolation/proxy.ts';
 import { patternOf } from '../../../drivers/network/nats-isolation/rules.ts';
+import { ServerWatch } from '../../../drivers/network/nats-isolation/server-watch.ts';
+import { Turns } from '../../../drivers/network/nats-isolation/turns.ts';
 import { PodListeners } from '../../../drivers/network/pod-listeners.ts';
+import { ManualClock } from '../../../messaging/memory/manual-clock.ts';
 
 const REFUSED = Buffer.from('PUB a 0\r\n\r\n'.repeat(5_000));
 
@@ -14,7 +17,13 @@ function connect(record: PodRecord, reads: boolean) {
   const socket = new Duplex({ read() {}, write: (_, __, done) => done() });
   const grant = { inbox: 'in.', publish: patternOf(['b']), subscribe: patternOf(), isInboxOnly: false };
   const line = Buffer.from('PING\r\n');
-  const gate = { greeting: () => line, logIn: () => ({ record, grant, line }) };
+  const clock = new ManualClock();
+  const watch = new ServerWatch(clock, async () => 'none');
+  const gate = {
+    watch,
+    greeting: () => line,
+    logIn: () => ({ record, turns: new Turns(clock), grant, line }),
+  };
   new Connection(pod as any, { socket, info: { max_payload: 100 } } as any, gate);
   pod.emit('data', Buffer.from('CONNECT {}\r\n'));
   pod.emit('data', REFUSED);
@@ -36,24 +45,30 @@ test.each([false, true])('unread refusals are limited for the pod (it reads: %s)
 
 test('each pod of a node gets 8 connections, however many the others have taken', () => {
   const listeners = new PodListeners();
+  const refusals = new Set<string>();
   const accepted = Array.from({ length: 253 }, (_, index) => {
     let count = 0;
     for (let tried = 0; tried < (index < 16 ? 257 : 9); tried += 1) {
       const socket = Object.assign(new EventEmitter(), {
         remoteAddress: `10.9.0.${index + 2}`,
-        destroy() {},
+        write: (bytes: Buffer) => refusals.add(/-ERR '(.*)'/.exec(String(bytes))![1]!),
       });
       (listeners as any).accept(socket, '10.9.0.0/24', () => (count += 1));
     }
     return count;
   });
   expect([Math.max(...accepted), Math.min(...accepted)]).toEqual([256, 8]);
+  expect([...refusals]).toEqual([
+    'maximum connections exceeded: a pod may have 256 connections to NATS',
+    'maximum connections exceeded: a pod may have 8 connections to NATS while its node has 2048 or more',
+  ]);
   expect(listeners.sockets.size).toBeLessThanOrEqual(4_096);
 });
 
 test('releasing the pods that are gone reads no counters', () => {
   const proxy = new IsolationProxy();
-  for (const pod of ['kept', 'gone']) (proxy as any).records.set(pod, new PodRecord(() => {}));
+  for (const pod of ['kept', 'gone'])
+    (proxy as any).pods.set(pod, { record: new PodRecord(() => {}), connections: new Map() });
   const read = jest.spyOn(PodRecord.prototype, 'read');
   proxy.retain(['kept']);
   expect(read).not.toHaveBeenCalled();

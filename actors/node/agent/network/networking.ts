@@ -12,6 +12,7 @@ import {
 } from '../../../../schemas/node.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { gatewayAddress } from '../../../../schemas/pod-gateway.ts';
+import type { PodDrain } from '../../../../schemas/protocols/nats-traffic.ts';
 import type { PendingConnections } from '../../ports/pending-connections.ts';
 import type { PodRoutes } from '../../ports/routes.ts';
 import type { AgentOptions } from '../agent-options.ts';
@@ -215,10 +216,20 @@ export class NodeNetworking {
     this.peers?.onReconnect();
   }
 
-  /**
-   * Resolves when no node routes new connections to the pod and it has accepted the pending ones, or after `maxMs`.
-   */
-  async drainPod({ metadata, spec }: Pod, sandbox: SandboxInfo | undefined, maxMs: number): Promise<void> {
+  /** Resolves when the pod has no pending connection of a Service and owes no reply over NATS, or after `withinMs`. */
+  async drainPod(pod: Pod, sandbox: SandboxInfo | undefined, drain: PodDrain): Promise<void> {
+    const { limits, natsIdentities } = this.scope;
+    await Promise.all([
+      this.drainServices(pod, sandbox, drain.withinMs),
+      limits.drainMs > 0 && natsIdentities?.relay.drain?.(pod.metadata.uid!, drain),
+    ]);
+  }
+
+  private async drainServices(
+    { metadata, spec }: Pod,
+    sandbox: SandboxInfo | undefined,
+    maxMs: number,
+  ): Promise<void> {
     const { clock, limits, signal } = this.scope;
     const until = clock.monotonic() + maxMs;
     const isServing = await this.drainer?.drainPod(metadata.namespace ?? 'default', metadata.uid!, maxMs);

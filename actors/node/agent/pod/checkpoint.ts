@@ -36,6 +36,8 @@ export interface PodCheckpoint {
   readonly startedAt: number;
   /** Set once a stop is requested. */
   readonly graceSeconds?: number;
+  /** No other pod could take its NATS requests when it was told to stop. */
+  readonly isLastReplica?: boolean;
   /** The end of the grace period, in epoch milliseconds. */
   readonly stopBy?: number;
   /** The last probe and hook results by container name, so that a restarted agent need not wait for new ones. */

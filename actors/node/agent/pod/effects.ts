@@ -133,10 +133,12 @@ export async function inspectSandbox(node: NodeScope, id: string): Promise<Sandb
 
 /** Draining gets at most half of the grace period. The rest is left to the containers. */
 async function drainEndpoints(
-  { node, pod }: PodScope,
+  { node, pod, checkpoint }: PodScope,
   { sandbox, deadline }: { readonly sandbox: SandboxInfo | undefined; readonly deadline: number },
 ): Promise<PodEvent> {
-  await node.drainEndpoints(pod, sandbox, (deadline - node.clock.now()) / 2);
+  const withinMs = (deadline - node.clock.now()) / 2;
+  // The last replica serves for as long as it runs, because its callers would otherwise have no responder.
+  await node.drainEndpoints(pod, sandbox, { withinMs, keepsQueues: checkpoint.isLastReplica });
   return { type: 'services.left', at: node.clock.now() };
 }
 

@@ -255,7 +255,7 @@ export const podMachine = setup({
         ],
       },
     },
-    // Removes the pod from Service routing before its containers are stopped.
+    // Removes the pod from Service routing and from its NATS queue groups before its containers are stopped.
     leaving: {
       entry: {
         type: 'drainEndpoints',

@@ -121,7 +121,7 @@ export class PodWorkers {
     return { accepted: true, gone: false };
   }
 
-  async stop({ uid, graceSeconds, fence, origin }: Stop): Promise<Accepted> {
+  async stop({ uid, graceSeconds, fence, origin, isLastReplica }: Stop): Promise<Accepted> {
     this.checkFence(uid, fence);
     const entry = this.entries.get(uid);
     if (!entry || entry.worker.isGone) {
@@ -136,7 +136,7 @@ export class PodWorkers {
     const stopBy = this.node.clock.now() + graceSeconds * 1_000;
     if (checkpoint.graceSeconds === undefined || stopBy < (checkpoint.stopBy ?? Number.POSITIVE_INFINITY)) {
       // The pod terminates even if the write fails, because deleting pods is how a full disk is freed.
-      const change = { graceSeconds, stopBy, fence, origin: checkpoint.origin ?? origin };
+      const change = { graceSeconds, stopBy, fence, isLastReplica, origin: checkpoint.origin ?? origin };
       await this.save(entry, change).finally(() => worker.stop(graceSeconds, stopBy));
     }
     return { accepted: true, gone: worker.isGone };

@@ -1,0 +1,23 @@
+// Whether a terminating pod has a peer that can take its NATS requests. Pods of one ServiceAccount have one identity.
+import { isConditionTrue } from '../../schemas/conditions.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import { serviceAccountNameOf } from '../access/service-account/automount.ts';
+import { entriesIn } from '../admission/namespaced.ts';
+import type { View } from '../runtime/index.ts';
+import { accountOf, declaresIdentity } from './run-request.ts';
+
+/** True for a pod with a NATS identity, if no other pod with it is ready and stays. */
+export async function isLastReplica(pod: Pod, view: View): Promise<boolean> {
+  if (!declaresIdentity(accountOf(pod, view))) return false;
+  const isPeer = ({ metadata, spec, status }: Pod) =>
+    metadata.uid !== pod.metadata.uid &&
+    metadata.deletionTimestamp === undefined &&
+    serviceAccountNameOf(spec) === serviceAccountNameOf(pod.spec) &&
+    isConditionTrue(status?.conditions, 'Ready');
+  const hasPeer = () =>
+    entriesIn(view, 'pods', pod.metadata.namespace ?? 'default').some(({ record }) => isPeer(record.object));
+  if (hasPeer()) return false;
+  // A rollout stops a pod as soon as its successor is ready, which this host may not have seen yet.
+  await view.freshness.confirm().catch(() => {});
+  return !hasPeer();
+}

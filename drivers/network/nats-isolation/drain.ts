@@ -1,0 +1,47 @@
+// Lets a pod finish its requests before its connections close, or before its containers get SIGTERM.
+import type { Clock } from '../../../messaging/ports.ts';
+import type { PodDrain } from '../../../schemas/protocols/nats-traffic.ts';
+import type { Connection } from './connection.ts';
+import type { Requests } from './requests.ts';
+import { moment } from './tally.ts';
+
+const CHECK_MS = 10;
+/** A connection without traffic for this long probably waits for no reply. */
+const QUIET_MS = 50;
+const MAX_QUIET_WAIT_MS = 500;
+
+/** Ends the queue subscriptions of one pod's connections, and resolves when the server has the replies that it owes. */
+export async function drain(
+  connections: readonly Connection[],
+  requests: Requests,
+  { withinMs, keepsQueues }: PodDrain,
+  clock: Clock,
+): Promise<void> {
+  const left = keepsQueues ? [] : connections.filter((one) => one.leaveQueues());
+  if (left.length === 0 && !requests.owes(moment())) return;
+  let isOverdue = false;
+  const finish = async () => {
+    // The server may have sent further requests before it read the UNSUB.
+    await Promise.all(left.map((one) => one.flush()));
+    // Requests to other subscriptions keep arriving, so later ones do not count.
+    const { monotonicMs } = moment();
+    while (!isOverdue && connections.some((one) => one.isOpen) && requests.owes(moment(), monotonicMs))
+      await clock.sleep(CHECK_MS);
+    // A reply counts from its first line, and its payload may still be under way.
+    await Promise.all(connections.map((one) => one.flush()));
+  };
+  const finished = new AbortController();
+  await Promise.race([finish(), clock.sleep(withinMs, finished.signal)]);
+  isOverdue = true;
+  finished.abort();
+}
+
+/** Resolves in a pause of the traffic, if one comes soon. The pod's own requests are then likely to have their replies. */
+export async function untilQuiet(connections: readonly Connection[], clock: Clock): Promise<void> {
+  const carried = () => connections.reduce((sum, one) => sum + one.carriedBytes, 0);
+  for (let waitedMs = 0; waitedMs < MAX_QUIET_WAIT_MS; waitedMs += QUIET_MS) {
+    const before = carried();
+    await clock.sleep(QUIET_MS);
+    if (carried() === before) return;
+  }
+}
