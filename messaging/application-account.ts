@@ -89,9 +89,9 @@ export function applicationPermissions(grant: NatsGrant, cluster: string, id: st
     ...(usesJetStream ? [`${OWN_API}.INFO`, `${OWN_API}.STREAM.NAMES`, '$JS.FC.>'] : []),
     ...grant.streams.flatMap(streamSubjects),
     ...buckets.flatMap((bucket) => readSubjects(`KV_${bucket}`)),
-    ...grant.buckets.map((bucket) => `$KV.${bucket}.>`),
+    // Clients purge a key to compact a bucket, and the chunks of an object to replace or delete it. See purges.ts.
+    ...grant.buckets.flatMap((bucket) => [`$KV.${bucket}.>`, `${OWN_API}.STREAM.PURGE.KV_${bucket}`]),
     ...objectStores.flatMap((store) => readSubjects(`OBJ_${store}`)),
-    // Clients purge the chunks of an object when they replace or delete it. See object-purges.ts.
     ...grant.objectStores.flatMap((store) => [`$O.${store}.>`, `${OWN_API}.STREAM.PURGE.OBJ_${store}`]),
     ...grant.services.flatMap((service) => {
       const subject = subjectsOf(cluster).service(...(service.split('/') as [string, string]));
@@ -117,13 +117,13 @@ function streamSubjects(value: string): string[] {
   const one = `${stream}.${consumer ?? '*'}`;
   const pull = [
     `${OWN_API}.STREAM.INFO.${stream}`,
-    `${OWN_API}.CONSUMER.INFO.${one}`,
     `${OWN_API}.CONSUMER.MSG.NEXT.${one}`,
     // The two forms of an acknowledgement: nine tokens, and more with a domain and an account.
     `$JS.ACK.${one}.*.*.*.*.*`,
     `$JS.ACK.*.*.${one}.*.*.*.>`,
   ];
-  return consumer ? pull : [...pull, ...readSubjects(stream), `${OWN_API}.CONSUMER.DURABLE.CREATE.${one}`];
+  if (consumer) return [...pull, `${OWN_API}.CONSUMER.INFO.${one}`];
+  return [...pull, ...readSubjects(stream), `${OWN_API}.CONSUMER.DURABLE.CREATE.${one}`];
 }
 
 /** The token before the name of the stream is the event, such as `MAX_DELIVERIES`. */
@@ -142,10 +142,11 @@ function readSubjects(stream: string): string[] {
   return [
     `STREAM.INFO.${stream}`,
     `STREAM.MSG.GET.${stream}`,
-    `CONSUMER.CREATE.${stream}`,
+    // CREATE, NAMES and LIST. Wildcards keep the JWT short.
+    `CONSUMER.*.${stream}`,
+    // INFO and DELETE, and what does less harm than DELETE.
+    `CONSUMER.*.${stream}.*`,
     `CONSUMER.CREATE.${stream}.>`,
-    `CONSUMER.INFO.${stream}.*`,
-    `CONSUMER.DELETE.${stream}.*`,
     `CONSUMER.MSG.NEXT.${stream}.*`,
   ].map((verb) => `${OWN_API}.${verb}`);
 }

@@ -142,7 +142,10 @@ async function keepRenewed(
   const inTurn = serialQueue();
   const renewNow = () =>
     inTurn(() => retryUntilAborted({ clock, delayMs: exponential(250, 30_000), onRetry }, signal, renew));
-  const unwatch = view?.onChange(() => void renewNow(), ['revocations']);
+  const unwatch = view?.onChange(
+    ({ key }) => key === keyOf(revokedCertificatesKey) && void renewNow(),
+    ['revocations'],
+  );
   // One may have come while the gateway started.
   if (revokedIn(view).length > 0) await renewNow();
   while (!signal.aborted) {

@@ -3,11 +3,13 @@
 
 import { existsSync, readFileSync } from 'node:fs';
 import type { AuditLog } from '../../actors/access/audit/log.ts';
+import { revokedKey } from '../../actors/cluster/joining/revocation.ts';
 import type { View } from '../../actors/runtime/index.ts';
 import { type Client, clientOf } from '../../client/index.ts';
 import { bindAddress } from '../../drivers/network/in-docker.ts';
 import type { Gateway } from '../../gateway/index.ts';
 import { GATEWAY_SENDER } from '../../messaging/access.ts';
+import { keyOf } from '../../messaging/identity.ts';
 import type { World } from '../../messaging/ports.ts';
 import { exponential, poll, type RetryPolicy, retryUntilAborted } from '../../messaging/retry.ts';
 import { sleepOnEitherClock } from '../../messaging/wall-clock.ts';
@@ -101,7 +103,9 @@ export function openGateway(options: OpenGatewayOptions): OpenGateway | undefine
       signal: stopping.signal,
     };
     const task = serveUntilAborted(served).catch(fail);
-    const unwatch = options.view?.onChange(() => void renewUntilDone(served), ['revocations', API_NAMES]);
+    // The list of NATS users changes whenever a pod ends.
+    const onChange = ({ key }: { key: string }) => key !== keyOf(revokedKey) && void renewUntilDone(served);
+    const unwatch = options.view?.onChange(onChange, ['revocations', API_NAMES]);
     void task.then(unwatch);
     const stop = () => {
       stopping.abort();

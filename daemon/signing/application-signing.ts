@@ -44,8 +44,6 @@ export interface SignedApplication {
   readonly jwt: string;
   /** False on the user's own servers, whose account only the operator's key can change. */
   readonly isRevocable: boolean;
-  /** COMPAT(0.11.0): without this, its command refuses a credential that is unlimited or has object stores. */
-  readonly isComplete?: true;
 }
 
 export interface ApplicationSigningOptions
@@ -65,13 +63,11 @@ export interface ApplicationSigningOptions
 
 export function startApplicationSigning(options: ApplicationSigningOptions) {
   const { host, cluster, world, bucket, view, signer, secret, connection, publishRevocations } = options;
+  const seedOf = (keyName: string) => derivedSeed('U', secret ?? signer().seed, keyName);
   const signWith =
     (jwtOf: (claims: UserClaims) => Promise<string>): PodSigner['sign'] =>
     async ({ keyName, ...claims }) => {
-      const { publicKey, seed } = userKeysFromSeed(
-        derivedSeed('U', secret ?? signer().seed, keyName),
-        keyName,
-      );
+      const { publicKey, seed } = userKeysFromSeed(seedOf(keyName), keyName);
       return { publicKey, creds: credsText(await jwtOf({ ...claims, publicKey }), seed) };
     };
   const sign = signWith((claims) => applicationJwt(signer(), claims));
@@ -80,6 +76,7 @@ export function startApplicationSigning(options: ApplicationSigningOptions) {
   const podSigner = {
     id,
     sign,
+    seedOf,
     signInCluster,
     connection,
     advertised: options.advertised,
@@ -94,13 +91,7 @@ export function startApplicationSigning(options: ApplicationSigningOptions) {
         ? undefined
         : { ...applicationPermissions(grant, cluster, id), mayRespond };
       const jwt = await applicationJwt(signer(), { name: `user-${id}`, publicKey, permissions, expiresAt });
-      message.respond(
-        encode({
-          jwt,
-          isRevocable: Boolean(publishRevocations),
-          isComplete: true,
-        } satisfies SignedApplication),
-      );
+      message.respond(encode({ jwt, isRevocable: Boolean(publishRevocations) } satisfies SignedApplication));
     } catch (error) {
       respondError(message, asTroupeError(error));
     }

@@ -33,7 +33,7 @@ import { KeyHolder } from '../rotation/key-holder.ts';
 import { readPlan, statePaths } from '../state/state-directory.ts';
 import { publishRestoredRevocations } from '../store/restored-revocations.ts';
 import { publicConnection, readSigningKey, startApplicationSigning } from './application-signing.ts';
-import { keepServingObjectPurges } from './object-purges.ts';
+import { keepServingPurges } from './purges.ts';
 
 export interface SigningHandlerOptions {
   /** The state directory that may contain the keys. */
@@ -177,7 +177,7 @@ function startAccounts(
       publish(isClusterChanged ? ['applicationAccount', 'account'] : ['applicationAccount']),
   });
   const keeper = keepAccountsCurrent(world, publish);
-  const purges = keepServingObjectPurges({ world, view: options.view, seeds, connection });
+  const purges = keepServingPurges({ world, view: options.view, seeds, connection });
   const stop = () => {
     keeper.stop();
     purges.stop();
@@ -195,11 +195,12 @@ async function accountsRevoking(
   accounts: readonly AccountName[],
 ): Promise<string[]> {
   const upTo = Object.fromEntries(revoked.map((one) => [one.publicKey, one.upTo]));
+  // The stored list is newer than the view, from which `pods` has some of its entries.
   const config = await buildTrustConfig(
     seeds,
     cluster,
-    { ...upTo, ...pods.revocations('Cluster') },
-    pods.revocations(),
+    { ...pods.revocations('Cluster'), ...upTo },
+    { ...pods.revocations(), ...upTo },
   );
   return accounts.map((name) => config.accounts[config[name]!]!);
 }

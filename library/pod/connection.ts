@@ -1,4 +1,4 @@
-// Connects with a pod's identity, and moves to new connections whenever the node has renewed its credentials.
+// Connects with a pod's identity, and moves to new connections whenever the node has replaced its credentials.
 import { openNatsWorld } from '../../messaging/nats/connect.ts';
 import type { NatsOptions } from '../../messaging/nats/index.ts';
 import { RenewableBus } from '../../messaging/nats/renewable-bus.ts';
@@ -15,12 +15,14 @@ const POLL_MS = 250;
 const RETRY_MAX_MS = 10_000;
 /** Previous connections are closed this long before the server would close them. */
 const BEFORE_EXPIRY_MS = 1_000;
+/** How long they stay open for replies if their credential does not expire. */
+const LINGER_MS = 300_000;
 
 type Ports = Pick<NatsOptions, 'clock' | 'random' | 'trace' | 'name'>;
 
 interface Connected extends Accounts {
   readonly identity: PodIdentity;
-  readonly expiresAt: number;
+  readonly expiresAt: number | undefined;
   readonly bus: Bus;
   /** Ends the logging of these connections. */
   readonly mute: () => void;
@@ -82,7 +84,7 @@ export class PodConnection {
     const { clock } = this.#ports;
     const next = await connectBoth(identity, this.#ports, waitsLonger);
     if (this.#closing.signal.aborted) return next.bus.close();
-    const { bus, expiresAt, mute } = this.#current;
+    const { bus, expiresAt = clock.now() + LINGER_MS, mute } = this.#current;
     // The node closes connections with a previous credential, which is no reason for a warning.
     mute();
     void this.#closePrevious();
@@ -112,7 +114,7 @@ function unlessMuted(trace: Trace, isMuted: () => boolean): Trace {
 }
 
 async function connectBoth(identity: PodIdentity, ports: Ports, waitsLonger = false): Promise<Connected> {
-  const { expiresAt = 0 } = readCreds(identity.creds, identity.actors.creds);
+  const { expiresAt } = readCreds(identity.creds, identity.actors.creds);
   // The CA signs only the cluster's servers, each also for the name that the client verifies for an IP address. So
   // the connection can fail over to a member that has joined since the credential was issued.
   const tls = identity.ca ? { ca: identity.ca } : undefined;

@@ -12,7 +12,7 @@ const API = '$JS.API';
 const FILTERED = '$TROUPE.FILTERED';
 const DROPPED = '$TROUPE.DROPPED';
 
-/** The requests that change or copy something, and that no mirror needs. Hosts serve the purges of object stores. */
+/** The requests that change or copy something, and that no mirror needs. Hosts serve the purges of keys and objects. */
 export const MANAGEMENT = [
   ...['CREATE', 'UPDATE', 'DELETE', 'PURGE', 'MSG.DELETE', 'SNAPSHOT', 'RESTORE', 'CANCEL_MOVE'].map(
     (verb) => `STREAM.${verb}.*`,

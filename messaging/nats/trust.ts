@@ -69,6 +69,8 @@ export interface UserClaims {
   readonly permissions: Permissions | undefined;
   /** Epoch milliseconds. If absent, the user never expires. */
   readonly expiresAt?: number;
+  /** Epoch seconds, in place of the present. The same claims then give the same JWT. */
+  readonly issuedAt?: number;
 }
 
 /** The contents of a `.creds` file, without its seed. */
@@ -297,18 +299,23 @@ export function applicationJwt({ account, seed }: AccountSigner, claims: UserCla
   return signedUser(claims, fromPublic(account), { signer: keysOf(seed) });
 }
 
-function signedUser(
+async function signedUser(
   claims: UserClaims,
   account: KeyPair,
   options: { signer?: KeyPair },
   limits: Partial<User> = {},
 ): Promise<string> {
-  const { name, publicKey, permissions, expiresAt } = claims;
+  const { name, publicKey, permissions, expiresAt, issuedAt } = claims;
   const user = { ...limits, ...(permissions && jwtPermissions(permissions)) };
-  return encodeUser(name, userKey(publicKey), account, user, {
+  const jwt = await encodeUser(name, userKey(publicKey), account, user, {
     ...options,
     ...(expiresAt !== undefined && { exp: Math.ceil(expiresAt / 1_000) }),
   });
+  if (issuedAt === undefined) return jwt;
+  // The library has no option for the time, and derives the ID from it.
+  const payload = JSON.stringify({ ...claimsIn(jwt), iat: issuedAt, jti: String(issuedAt) });
+  const text = `${jwt.split('.')[0]}.${Buffer.from(payload).toString('base64url')}`;
+  return `${text}.${Buffer.from((options.signer ?? account).sign(Buffer.from(text))).toString('base64url')}`;
 }
 
 export function credsText(jwt: string, seed: string): string {

@@ -47,7 +47,7 @@ export const ACTOR_ANNOTATIONS = {
 } as const;
 
 export const ISOLATED_ANNOTATION = `${NATS_GROUP}/isolated`;
-const LIFETIME_ANNOTATION = `${NATS_GROUP}/lifetime`;
+export const LIFETIME_ANNOTATION = `${NATS_GROUP}/lifetime`;
 const DEFAULT_LIFETIME_MS = 3_600_000;
 const MIN_LIFETIME_MS = 10_000;
 const MAX_LIFETIME_MS = 86_400_000;

@@ -24,6 +24,7 @@ const SUBJECTS: Readonly<Record<Operation, readonly (readonly [RegExp, GrantPart
     [/^\$KV\.([^.]+)\./, 'buckets'],
     [/^\$O\.([^.]+)\./, 'objectStores'],
     [new RegExp(String.raw`${API}STREAM\.PURGE\.OBJ_${NAME}$`), 'objectStores'],
+    [new RegExp(String.raw`${API}STREAM\.PURGE\.KV_${NAME}$`), 'buckets'],
     [readOf('KV_'), 'readOnlyBuckets'],
     [readOf('OBJ_'), 'readOnlyObjectStores'],
     [new RegExp(String.raw`${API}CONSUMER\.(?:INFO|MSG\.NEXT)\.${NAME}\.${NAME}$`), 'streams'],
@@ -47,7 +48,7 @@ const WIDER: Partial<Record<GrantPart, GrantPart>> = {
 };
 
 function readOf(prefix: string): RegExp {
-  const verbs = String.raw`STREAM\.(?:INFO|MSG\.GET)|CONSUMER\.(?:CREATE|DURABLE\.CREATE|INFO|DELETE|MSG\.NEXT)`;
+  const verbs = String.raw`STREAM\.(?:INFO|MSG\.GET)|CONSUMER\.(?:CREATE|DURABLE\.CREATE|INFO|NAMES|LIST|DELETE|MSG\.NEXT)`;
   return new RegExp(String.raw`${API}(?:${verbs})\.${prefix}${NAME}`);
 }
 

@@ -14,11 +14,10 @@ export const PodCredentialRequest = t.type(
 );
 export type PodCredentialRequest = t.TypeOf<typeof PodCredentialRequest>;
 
-/** What a node adds to its request. One of 0.4.0 would give the credential of an isolated pod to that pod. */
+/** What a node adds to its request. */
 export interface NodeSupport {
-  readonly canIsolate?: boolean;
-  /** The node applies `isIsolated` only to a new pod. One of 0.11 would cut a running pod off. */
-  readonly keepsIsolation?: boolean;
+  /** COMPAT(0.12.0): its proxy knows neither `substituteSeed` nor an inbox prefix that pods have a part of in common. */
+  readonly keepsSubstitute?: boolean;
   /** The pod has started without the proxy, and so gets the credential itself. */
   readonly isDirect?: boolean;
   /** The node closes the pod's connections after it has replaced the credential, so they need no revocation. */
@@ -38,6 +37,10 @@ export interface PodCredential {
   readonly tlsFirst?: boolean;
   readonly inboxPrefix: string;
   readonly lifetimeMs: number;
+  /** @internal It does not expire. Hosts revoke it if the node does not ask again within the lifetime. */
+  readonly isLasting?: boolean;
+  /** @internal The secret from which the proxy derives the pod's substitutes. Default: the seed in `creds`. */
+  readonly substituteSeed?: string;
   /** @internal Changes with the grant and with the signing key. */
   readonly version?: string;
   /** @internal When the node closes the connections that use the previous credential. */

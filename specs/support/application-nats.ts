@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { type Account, decode, encodeAccount, fromPublic, fromSeed } from '@nats-io/jwt';
 import { connect, credsAuthenticator, type NatsConnection } from '@nats-io/transport-node';
-import { serveObjectPurges } from '../../daemon/signing/object-purges.ts';
+import { servePurges } from '../../daemon/signing/purges.ts';
 import { IsolationProxy } from '../../drivers/network/nats-isolation/proxy.ts';
 import type { Servers } from '../../drivers/network/nats-isolation/upstream.ts';
 import { applicationInbox, applicationPermissions } from '../../messaging/application-account.ts';
@@ -89,7 +89,7 @@ resolver_preload { ${preload.join(', ')} }`;
       const { bus, close } = await connectNats(
         options(await applicationJwt(applicationSigner(seeds), unlimited)),
       );
-      serveObjectPurges(bus, privateApplicationApi(seeds));
+      servePurges(bus, privateApplicationApi(seeds));
       await bus.flush();
       return { [Symbol.asyncDispose]: close };
     },

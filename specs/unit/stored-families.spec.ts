@@ -15,6 +15,7 @@ const WRITERS: Record<string, string[]> = {
   'actors/access/service-account/signing-key.ts': ['signingkeys'],
   'actors/cluster/joining/key-holder.ts': ['keyholders', 'formerholders'],
   'actors/cluster/joining/member.ts': ['members'],
+  'actors/cluster/joining/lasting-keys.ts': ['revocations'],
   'actors/cluster/joining/pod-credentials.ts': ['podcredentials'],
   'actors/cluster/joining/revocation.ts': ['revocations'],
   'actors/cluster/joining/token.ts': ['tokens'],

@@ -2,9 +2,14 @@
 //
 // No record holds a grant. Hosts read it from the pod and its account at each request, so a deleted pod or a narrowed
 // annotation takes effect before the NATS servers learn of the revocation.
-import { applicationPermissions, grantSizeProblem } from '../../../messaging/application-account.ts';
+import {
+  applicationInbox,
+  applicationPermissions,
+  grantSizeProblem,
+} from '../../../messaging/application-account.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { type Permissions, servicePermissions } from '../../../messaging/permissions.ts';
+import { sha256 } from '../../../messaging/system/digest.ts';
 import { actorGrantProblem, declaredActorGrant } from '../../../schemas/access/actor-grant.ts';
 import {
   ACTOR_ANNOTATIONS,
@@ -37,6 +42,13 @@ export type IssuedToPod = {
   readonly signer: string;
   /** When the last credential for this key expires, in epoch milliseconds. */
   readonly expiresAt: number;
+  /** Set if the credential does not expire. See lasting-keys.ts. */
+  readonly lasting?: {
+    readonly name: string;
+    readonly issuedAt: number;
+    /** Hosts revoke it unless the pod's node has asked for it again by then, in epoch milliseconds. */
+    readonly renewBy: number;
+  };
   /** Set if the pod's account was exempt from isolation. */
   readonly isExempt?: boolean;
   /** Set if the key is also a user of the cluster's account: the ID in its subjects, which the pod keeps for life. */
@@ -64,8 +76,9 @@ declare module '../../../schemas/kind-types.ts' {
 
 type Account = Pick<KubeObject, 'metadata'>;
 
-const issuedIn = summarize(({ record }: ViewEntry<KubeObject<IssuedToPod>>) => record.object.spec!);
+export const issuedIn = summarize(({ record }: ViewEntry<KubeObject<IssuedToPod>>) => record.object.spec!);
 const byCredential = new ViewIndex(POD_CREDENTIALS, (entry) => [issuedIn(entry).credential ?? []].flat());
+const byPod = new ViewIndex(POD_CREDENTIALS, (entry) => [issuedIn(entry).pod.uid]);
 const byAccount = new ViewIndex(POD_CREDENTIALS, (entry) => {
   const { pod, reconnects } = issuedIn(entry);
   return reconnects ? [`${pod.namespace}/${reconnects.serviceAccount}`] : [];
@@ -77,6 +90,10 @@ const identityIn = summarize(({ record }: ViewEntry<Pod>) => {
 
 export function issuedWithId(view: View, credential: string): IssuedToPod[] {
   return [...byCredential.get(view, credential).values()].map(issuedIn);
+}
+
+export function issuedTo(view: View, uid: string): IssuedToPod[] {
+  return [...byPod.get(view, uid).values()].map(issuedIn);
 }
 
 /** The credentials of the account's running pods whose nodes close connections. */
@@ -96,15 +113,23 @@ export function accountOfPod(
   return view.get(keyOf({ plural: 'serviceaccounts', namespace, name: identity.name }));
 }
 
+/**
+ * A durable push consumer keeps a subject in the inbox of the pod that created it. So the pods of an account end their
+ * inbox prefixes with the same token, and may subscribe to each other's inboxes. `uid` can be a wildcard.
+ */
+export function podInbox({ metadata: { namespace, name } }: Account, cluster: string, uid: string): string {
+  return `${applicationInbox(uid)}.${sha256(`${cluster}/${namespace}/${name}`).slice(0, 24)}`;
+}
+
 /** The permissions of the pod's credential for subjects and streams. */
 export function podPermissions(account: Account, cluster: string, uid: string): Permissions {
   const grant = declaredGrant(account) ?? grantFrom(() => [], '');
-  const permissions = applicationPermissions(grant, cluster, uid);
+  const own = applicationPermissions(grant, cluster, uid);
+  const shared = grant.streams.length > 0 ? [`${podInbox(account, cluster, '*')}.>`] : [];
+  const permissions = { ...own, subscribe: [...own.subscribe, ...shared] };
   if (!serviceGrantOf(account)?.kinds.length) return permissions;
-  // A subscription finds its consumer by the start of its name, and the option `streams` a stream by its subjects.
-  const whole = grant.streams.filter((stream) => !stream.includes('/'));
-  const lookups = ['$JS.API.STREAM.NAMES', ...whole.map((stream) => `$JS.API.CONSUMER.NAMES.${stream}`)];
-  return { ...permissions, publish: [...new Set([...permissions.publish, ...lookups])] };
+  // The option `streams` finds a stream by its subjects.
+  return { ...permissions, publish: [...new Set([...permissions.publish, '$JS.API.STREAM.NAMES'])] };
 }
 
 export function podAccess(account: Account, cluster: string, uid: string): PodAccess {

@@ -4,11 +4,14 @@
 // stored before the credential leaves the host. A key is valid while its pod runs and the account allows all that the
 // key does. The revocation list is therefore a function of the view, and a host that was down computes the same list.
 // Only the few seconds in which a running pod moves to a key with less access are in a host's memory.
+//
+// Where hosts can revoke, a credential does not expire, and a renewal extends only its record (see lasting-keys.ts).
 import { applicationInbox } from '../../../messaging/application-account.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { fromToken, keyOf } from '../../../messaging/identity.ts';
 import type { Permissions } from '../../../messaging/permissions.ts';
 import type { Bucket, Bus, Clock, Message, Timer, Trace } from '../../../messaging/ports.ts';
+import { updateWithRetry } from '../../../messaging/retry.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { userInbox } from '../../../messaging/user-subjects.ts';
@@ -19,6 +22,7 @@ import {
   hashedParts,
   ISOLATED_ANNOTATION,
   isExempt,
+  LIFETIME_ANNOTATION,
 } from '../../../schemas/access/nats-grant.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -36,17 +40,22 @@ import {
   coversAccess,
   type IssuedToPod,
   identityProblem,
+  issuedIn,
   POD_CREDENTIALS,
   podAccess,
+  podInbox,
   podPermissions,
 } from '../../access/service-account/pod-identity.ts';
 import type { ServiceGrant } from '../../access/service-grant.ts';
 import { serviceGrantOf } from '../../access/service-grant.ts';
 import { summarize } from '../../resources/index.ts';
-import { plainRecord, updatePlainRecord, type View } from '../../runtime/index.ts';
+import { plainRecord, type View, writePlainRecord } from '../../runtime/index.ts';
 import { CredentialQueue } from './credential-queue.ts';
+import { NEVER } from './key-holder.ts';
+import { LastingKeys } from './lasting-keys.ts';
 import { REVOKE_AFTER_MS, reconnectTurn } from './reconnect-turns.ts';
 import { Replicas } from './replicas.ts';
+import { revokedKey } from './revocation.ts';
 
 /** Changes within this time share one update. */
 const BATCH_MS = 1_000;
@@ -56,12 +65,18 @@ const REPEAT_MS = 15_000;
 const MAX_REVOCATIONS = 5_000;
 /** The servers' clocks may be behind this host's. */
 const KEEP_EXPIRED_MS = 60_000;
+/** After an outage of the hosts, every node that runs has asked again within this time. */
+const LATE_RENEWAL_MS = 45_000;
+/** Hosts can choose the same key for different pods. */
+const CONFLICTS = { maxAttempts: 20, conflicts: ['STALE_REVISION'] } as const;
 
 interface PodUser {
   readonly keyName: string;
   readonly name: string;
   readonly permissions: Permissions;
-  readonly expiresAt: number;
+  readonly expiresAt?: number;
+  /** Epoch seconds. */
+  readonly issuedAt?: number;
 }
 
 /** The holder of the application account's signing key. */
@@ -70,6 +85,7 @@ export interface PodSigner {
   id(): string;
   /** The same `keyName` gives the same user key. */
   sign(user: PodUser): Promise<{ publicKey: string; creds: string }>;
+  seedOf?(keyName: string): string;
   /** Signs the same key as a user of the cluster's account. Absent if this host has no key of that account. */
   readonly signInCluster?: PodSigner['sign'];
   connection(): Pick<PodCredential, 'servers' | 'ca' | 'tlsFirst'>;
@@ -93,6 +109,7 @@ export class PodCredentials {
   private readonly options: PodCredentialOptions;
   private readonly stops: (() => void)[];
   private readonly replicas: Replicas;
+  private readonly keys: LastingKeys;
   private timer: (Timer & { readonly isSoon: boolean }) | undefined;
   private updating = Promise.resolve();
   /** The revocations that this host has sent to the servers. */
@@ -105,11 +122,13 @@ export class PodCredentials {
     const { bus, view, cluster } = options;
     this.options = options;
     this.replicas = new Replicas(view, options.clock);
+    this.keys = new LastingKeys(options);
     this.revokeAt = new Map(this.invalid().map(({ publicKey }) => [publicKey, -Infinity]));
-    const queue = new CredentialQueue((message) => this.issue(message));
+    const queue = new CredentialQueue((message) => updateWithRetry(CONFLICTS, () => this.issue(message)));
     const serve = (message: Message) => queue.add(message);
     const requests = bus.subscribe(subjectsOf(cluster).podCredentials, serve, { queue: 'q' });
-    const unwatch = view.onChange(() => this.updateSoon(), ['pods', 'serviceaccounts', POD_CREDENTIALS]);
+    const plurals = ['pods', 'serviceaccounts', POD_CREDENTIALS, revokedKey.plural];
+    const unwatch = view.onChange(() => this.updateSoon(), plurals);
     this.stops = [() => requests.unsubscribe(), unwatch];
     this.updateSoon();
   }
@@ -122,19 +141,19 @@ export class PodCredentials {
 
   /** The keys that are no longer valid, each with the time in epoch seconds up to which it can have been issued. */
   revocations(account?: 'Cluster'): Record<string, number> {
-    const now = this.options.clock.monotonic();
-    const revoked = this.invalid()
-      .filter(({ credential }) => !account || credential)
-      .filter(
-        ({ pod, publicKey }) => !this.currentGrant(pod) || (this.revokeAt.get(publicKey) ?? Infinity) <= now,
-      )
+    const expiring = this.due()
+      .filter(({ credential, lasting }) => !lasting && (!account || credential))
       .sort((left, right) => right.expiresAt - left.expiresAt)
       .slice(0, MAX_REVOCATIONS);
-    return Object.fromEntries(revoked.map((one) => [one.publicKey, Math.ceil(one.expiresAt / 1_000)]));
+    const lasting = [...this.keys.revoked().values()].filter(({ isInCluster }) => !account || isInCluster);
+    return Object.fromEntries([
+      ...expiring.map((one) => [one.publicKey, Math.ceil(one.expiresAt / 1_000)]),
+      ...lasting.map((one) => [one.publicKey, one.upTo]),
+    ]);
   }
 
   updateSoon(): void {
-    if (this.timer?.isSoon || this.options.view.count(POD_CREDENTIALS) === 0) return;
+    if (this.timer?.isSoon || !this.hasWork()) return;
     this.schedule(BATCH_MS);
   }
 
@@ -159,47 +178,54 @@ export class PodCredentials {
     const problem = identityProblem(account, cluster);
     if (problem)
       throw new TroupeError('INVALID', `ServiceAccount "${account.metadata.name}" is invalid: ${problem}`);
-    const { canIsolate, keepsIsolation, isDirect, canReconnect, replaces } = decode(data) as NodeSupport;
-    const exempt = isExempt(account.metadata.annotations);
-    const isIsolated = keepsIsolation ? !exempt : asksForIsolation(account);
-    if (isIsolated && !canIsolate)
-      throw new TroupeError('SETUP', `node "${node}" does not support ${ISOLATED_ANNOTATION}: upgrade it`);
-    const lifetimeMs = declaredLifetimeMs(account.metadata.annotations);
-    const expiresAt = clock.now() + lifetimeMs;
-    const keyName = `${uid}-${grant}`;
-    const user = { keyName, name: `pod/${namespace}/${name}`.slice(0, 100), expiresAt };
+    const { keepsSubstitute, isDirect, canReconnect, replaces } = decode(data) as NodeSupport;
+    const { annotations = {} } = account.metadata;
+    const exempt = isExempt(annotations);
+    // A running pod keeps its way to connect.
+    const usesProxy = !isDirect && (replaces !== undefined || !exempt);
+    const lifetimeMs = declaredLifetimeMs(annotations);
+    const validUntil = clock.now() + lifetimeMs;
+    // A pod that has the credential itself can leak it, and its account's own lifetime is the limit for that.
+    const mayLast =
+      keepsSubstitute && signer.publishRevocations && (usesProxy || !annotations[LIFETIME_ANNOTATION]);
+    const key = mayLast ? this.keys.keyFor(uid, grant, usesProxy ? 'isolated' : 'exempt') : undefined;
+    const ownKey = `${uid}-${grant}`;
+    const id = { plural: POD_CREDENTIALS, namespace: '', name: key?.name ?? ownKey } as const;
+    const before = view.get(keyOf(id));
+    const times = key ? { issuedAt: key.issuedAt } : { expiresAt: validUntil };
+    const user = { keyName: id.name, name: `pod/${namespace}/${name}`.slice(0, 100), ...times };
     // This lets the pod reply to a private inbox. Only the proxy keeps it from replying anywhere else.
-    const mayRespond = keepsIsolation && isIsolated && !isDirect;
-    const permissions = { ...podPermissions(account, cluster, uid), mayRespond };
+    const permissions = { ...podPermissions(account, cluster, uid), mayRespond: usesProxy };
     const { publicKey, creds } = await signer.sign({ ...user, permissions });
     const service = serviceGrantOf(account);
     const credential = service && sha256(uid).slice(0, 12);
     const actors = service && (await this.signForActors(user, service, credential!));
-    const version = `${grant}.${signer.id()}`;
+    const version = `${grant}.${signer.id()}${key ? `.${permissionsHashOf(account, cluster)}` : ''}`;
     const at = canReconnect && replaces ? this.turnOf(uid, account, version, replaces) : undefined;
     const reconnects = {
       serviceAccount: account.metadata.name!,
       access: podAccess(account, cluster, uid),
       at,
     };
-    const issued = {
+    const spec = {
       pod: ref,
       publicKey,
       grant,
       signer: signer.id(),
       credential,
+      expiresAt: key ? NEVER : Math.max(validUntil, before?.record.object.spec?.expiresAt ?? 0),
+      ...(key && { lasting: { ...key, renewBy: validUntil } }),
       ...(exempt && { isExempt: true }),
       ...(canReconnect && { reconnects }),
     };
-    await updatePlainRecord(bucket, { plural: POD_CREDENTIALS, namespace: '', name: keyName }, (before) => {
-      const spec = { ...issued, expiresAt: Math.max(expiresAt, before?.object.spec?.expiresAt ?? 0) };
-      const metadata = { name: keyName };
-      return plainRecord({ apiVersion: 'troupe.dev/v1', kind: 'PodCredential', metadata, spec });
-    });
-    const inboxPrefix = applicationInbox(uid);
-    const renewal = { lifetimeMs, version, reconnectAfterMs: at && Math.max(at - clock.now(), 0) };
+    const object = { apiVersion: 'troupe.dev/v1', kind: 'PodCredential', metadata: { name: id.name }, spec };
+    await writePlainRecord(bucket, id, plainRecord(object), before?.revision ?? 0);
+    const inboxPrefix = keepsSubstitute ? podInbox(account, cluster, uid) : applicationInbox(uid);
+    const reconnectAfterMs = at && Math.max(at - clock.now(), 0);
+    const renewal = { lifetimeMs, version, reconnectAfterMs, isLasting: key && true };
+    const isolation = { isIsolated: !exempt, substituteSeed: signer.seedOf?.(ownKey) };
     const connection = { ...signer.connection(), advertised: signer.advertised?.() };
-    return { credential: { ...connection, ...renewal, creds, inboxPrefix, actors, isIsolated } };
+    return { credential: { ...connection, ...renewal, ...isolation, creds, inboxPrefix, actors } };
   }
 
   /** When the pod's connections move to the credential with this version, in epoch milliseconds. */
@@ -249,7 +275,7 @@ export class PodCredentials {
   }
 
   private issued(): IssuedToPod[] {
-    return [...this.options.view.all(POD_CREDENTIALS)].map(({ record }) => record.object.spec!);
+    return [...this.options.view.all(POD_CREDENTIALS)].map(issuedIn);
   }
 
   /** By the UID of its pod, the credential that was issued last. */
@@ -257,7 +283,7 @@ export class PodCredentials {
     const entries = [...this.options.view.all(POD_CREDENTIALS)].sort(
       (left, right) => left.revision - right.revision,
     );
-    return new Map(entries.map(({ record }) => [record.object.spec!.pod.uid, record.object.spec!]));
+    return new Map(entries.map(issuedIn).map((one) => [one.pod.uid, one]));
   }
 
   private invalid(): IssuedToPod[] {
@@ -273,14 +299,31 @@ export class PodCredentials {
     });
   }
 
+  /** Whether a credential that does not expire has outlived its last renewal, as on a node that is lost or revoked. */
+  private hasLapsed({ lasting }: IssuedToPod): boolean {
+    return lasting !== undefined && lasting.renewBy <= this.options.clock.now();
+  }
+
+  /** The keys that must be revoked now. */
+  private due(): IssuedToPod[] {
+    const now = this.options.clock.monotonic();
+    return [...new Set([...this.invalid(), ...this.issued().filter((one) => this.hasLapsed(one))])].filter(
+      ({ pod, publicKey }) => !this.currentGrant(pod) || (this.revokeAt.get(publicKey) ?? Infinity) <= now,
+    );
+  }
+
   /** Gives running pods the time to move off the keys that have become invalid. True while some have time left. */
   private scheduleRevocations(): boolean {
     const now = this.options.clock.monotonic();
-    const timeOf = ({ pod, publicKey, reconnects }: IssuedToPod) => {
-      if (!this.currentGrant(pod)) return now;
-      return this.revokeAt.get(publicKey) ?? now + (reconnects ? REVOKE_AFTER_MS : BATCH_MS);
-    };
-    this.revokeAt = new Map(this.invalid().map((one) => [one.publicKey, timeOf(one)]));
+    const after = (delayMs: number, { publicKey }: IssuedToPod) =>
+      [publicKey, Math.min(this.revokeAt.get(publicKey) ?? Infinity, now + delayMs)] as const;
+    const lapsed = this.issued().filter((one) => this.hasLapsed(one));
+    this.revokeAt = new Map([
+      ...lapsed.map((one) => after(LATE_RENEWAL_MS, one)),
+      ...this.invalid().map((one) =>
+        after(this.currentGrant(one.pod) ? (one.reconnects ? REVOKE_AFTER_MS : BATCH_MS) : 0, one),
+      ),
+    ]);
     return [...this.revokeAt.values()].some((at) => at > now);
   }
 
@@ -295,6 +338,10 @@ export class PodCredentials {
     return account && grantHashOf(account);
   }
 
+  private hasWork(): boolean {
+    return this.options.view.count(POD_CREDENTIALS) > 0 || this.keys.revoked().size > 0;
+  }
+
   private schedule(delayMs: number): void {
     this.timer?.cancel();
     if (this.isStopped) return;
@@ -306,10 +353,11 @@ export class PodCredentials {
   }
 
   private async update(): Promise<void> {
-    const { view, signer, trace } = this.options;
+    const { signer, trace } = this.options;
     try {
       this.notifyNodes();
       if (this.scheduleRevocations()) this.updateSoon();
+      await this.keys.revoke(this.due());
       const [all, inCluster] = [
         JSON.stringify(this.revocations()),
         JSON.stringify(this.revocations('Cluster')),
@@ -317,32 +365,42 @@ export class PodCredentials {
       const isClusterChanged = inCluster !== this.published.inCluster;
       if (all !== this.published.all || isClusterChanged) await signer.publishRevocations?.(isClusterChanged);
       this.published = { all, inCluster };
-      await this.deleteExpired();
+      await this.deleteEnded();
     } catch (error) {
       trace.log('warn', 'cannot revoke the NATS credentials of pods', { error: String(error) });
     }
-    if (!this.timer && view.count(POD_CREDENTIALS) > 0) this.schedule(REPEAT_MS);
+    if (!this.timer && this.hasWork()) this.schedule(REPEAT_MS);
   }
 
-  /** Notifies the nodes of pods whose last credential has another grant, signing key or exemption. */
+  /** Notifies the nodes of pods whose last credential is revoked, or has another grant, signing key or exemption. */
   private notifyNodes(): void {
     const { bus, cluster, signer, view } = this.options;
     const signerId = signer.id();
-    for (const { pod, grant, signer: signedBy, isExempt: wasExempt = false } of this.newest().values()) {
+    for (const issued of this.newest().values()) {
+      const { pod, grant, signer: signedBy, isExempt: wasExempt = false } = issued;
       const current = this.currentGrant(pod);
       if (!current) continue;
       const { annotations } = accountOfPod(view, pod)!.record.object.metadata;
-      if (grant === current && signedBy === signerId && wasExempt === isExempt(annotations)) continue;
+      const isSame = grant === current && signedBy === signerId && wasExempt === isExempt(annotations);
+      if (isSame && !this.keys.isRevoked(issued)) continue;
       const node = this.podOf(pod)!.spec!.nodeName!;
       bus.publish(subjectsOf(cluster).podCredentialChanged(node, pod.uid), encode({}));
     }
   }
 
-  private async deleteExpired(): Promise<void> {
+  private async deleteEnded(): Promise<void> {
     const { view, bucket, clock } = this.options;
-    for (const { key, record, revision } of [...view.all(POD_CREDENTIALS)]) {
-      if (record.object.spec!.expiresAt + KEEP_EXPIRED_MS > clock.now()) continue;
-      await bucket.delete(key, revision).catch((error) => {
+    const newest = this.newest();
+    // Only its record makes hosts notify a node that has missed a change.
+    const isAwaited = (one: IssuedToPod) =>
+      this.currentGrant(one.pod) &&
+      newest.get(one.pod.uid)!.publicKey === one.publicKey &&
+      !this.hasLapsed(one);
+    for (const entry of [...view.all(POD_CREDENTIALS)]) {
+      const issued = issuedIn(entry);
+      const isExpired = issued.expiresAt + KEEP_EXPIRED_MS <= clock.now();
+      if (!isExpired && (!this.keys.isRevoked(issued) || isAwaited(issued))) continue;
+      await bucket.delete(entry.key, entry.revision).catch((error) => {
         if (!hasCode(error, 'STALE_REVISION')) throw error;
       });
     }
@@ -353,11 +411,17 @@ export class PodCredentials {
 const grantHashOf = summarize(({ record: { object: account } }): string | undefined => {
   const [grant, actors] = [declaredGrant(account), declaredActorGrant(account.metadata.annotations)];
   if (!grant && !actors) return undefined;
-  const isIsolated = asksForIsolation(account) || undefined;
+  // The stored records have hashes with this field.
+  const isIsolated = account.metadata.annotations?.[ISOLATED_ANNOTATION] === 'true' || undefined;
   return sha256(JSON.stringify({ ...hashedParts(grant), kinds: actors?.kinds, isIsolated })).slice(0, 32);
 });
 
-// COMPAT(0.11.0): its agents isolate only these pods, and its hosts revoke a key whose hash they compute otherwise.
-function asksForIsolation({ metadata }: KubeObject): boolean {
-  return metadata.annotations?.[ISOLATED_ANNOTATION] === 'true';
+/** Another release can give other permissions for the same grant, and no expiry would bring them to a connection. */
+function permissionsHashOf(account: KubeObject, cluster: string): string {
+  const service = serviceGrantOf(account);
+  const permissions = [
+    podPermissions(account, cluster, ''),
+    service && actorPermissions(service, cluster, ''),
+  ];
+  return sha256(JSON.stringify(permissions)).slice(0, 8);
 }

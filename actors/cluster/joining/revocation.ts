@@ -15,6 +15,8 @@ export interface RevocationEntry {
   readonly upTo: number;
   /** Epoch milliseconds at which the credential expires, after which the entry can be dropped. */
   readonly until: number;
+  /** Set for a key of pods whose last holder was also a user of the cluster's account. */
+  readonly isInCluster?: boolean;
 }
 
 /** Revokes the client certificates of a user that were issued at or before `upTo`, in epoch milliseconds. */
@@ -49,8 +51,18 @@ export function withRevoked(
 ): RecordOf<'revocations'> {
   // The credential may have been signed by another host whose clock is ahead.
   const upTo = Math.ceil(Math.max(now, expiresAt - credentialMs) / 1_000);
-  const others = revocationsOf(record).filter((one) => one.publicKey !== publicKey && one.until > now);
-  const users = [...others, { role, name, publicKey, upTo, until: expiresAt }];
+  return withEntries(record, [{ role, name, publicKey, upTo, until: expiresAt }], now);
+}
+
+/** Returns the record with these entries in place of those for the same keys, and without the expired ones. */
+export function withEntries(
+  record: RecordOf<'revocations'> | undefined,
+  entries: readonly RevocationEntry[],
+  now: number,
+): RecordOf<'revocations'> {
+  const replaced = new Set(entries.map(({ publicKey }) => publicKey));
+  const others = revocationsOf(record).filter((one) => !replaced.has(one.publicKey) && one.until > now);
+  const users = [...others, ...entries];
   const creationTimestamp = record?.object.metadata.creationTimestamp ?? timestamp(now);
   const metadata = { name: revokedKey.name, creationTimestamp };
   return plainRecord({ apiVersion: 'troupe.dev/v1', kind: 'Revocations', metadata, spec: { users } });

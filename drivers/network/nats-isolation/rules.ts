@@ -124,7 +124,9 @@ function deliverRefusal(request: string, grant: Grant, callers: Callers): Refusa
   const targets = orElse(undefined, () => deliverSubjectsIn(request));
   if (!targets) return { operation: 'deliver', subject: '', reason: 'the request is not valid JSON' };
   const isAllowed = (target: string) => {
-    if (target.startsWith(grant.inbox)) return !NOT_LITERAL.test(target);
+    // A pod may subscribe only to its own inbox, and to those of its ServiceAccount's other pods.
+    if (target.startsWith(grant.inbox) || (isInbox(target) && grant.subscribe.test(target)))
+      return !NOT_LITERAL.test(target);
     // A pod that serves requests may publish to every inbox, but only so that it can reply.
     const isStranger = /^_(INBOX|R_)\./.test(target) && !callers.isWaiting(target);
     return isOrdinary(target, grant) && grant.publish.test(target) && !isStranger;

@@ -26,6 +26,9 @@ const CONNECT_OPTIONS = [
   'no_responders',
 ];
 
+/** The last token of a pod's inbox prefix. A pod that 0.12 has started does not use it. */
+const ACCOUNT_TOKEN = /(?<=^_INBOX\.[^.]+)\.[^.]+$/;
+
 interface User {
   readonly pod: string;
   readonly grant: Grant;
@@ -40,11 +43,11 @@ export class Users {
 
   /** Replaces the pod's previous credential, and resolves to the substitute, without servers. */
   async admit(pod: string, credential: PodCredential): Promise<Omit<PodCredential, 'servers'>> {
-    const { inboxPrefix, lifetimeMs, actors } = credential;
+    const { inboxPrefix, lifetimeMs, actors, substituteSeed } = credential;
     this.forget(pod);
     const [creds, forActors] = await Promise.all([
       this.add(pod, credential, false),
-      actors && this.add(pod, actors, true),
+      actors && this.add(pod, { ...actors, substituteSeed }, true),
     ]);
     return { creds, inboxPrefix, lifetimeMs, actors: actors && { ...actors, creds: forActors! } };
   }
@@ -66,22 +69,22 @@ export class Users {
     return { pod: user.pod, grant: user.grant, line };
   }
 
-  /** The substitute's key derives from the real one, so it stays valid across renewals and restarts of the agent. */
+  /** The substitute does not expire. Its key is derived, so that the next proxy accepts it too. */
   private async add(
     pod: string,
-    { creds, inboxPrefix }: Pick<PodCredential, 'creds' | 'inboxPrefix'>,
+    { creds, inboxPrefix, substituteSeed }: Pick<PodCredential, 'creds' | 'inboxPrefix' | 'substituteSeed'>,
     isInboxOnly: boolean,
   ): Promise<string> {
-    const { jwt, seed, name, account, expiresAt } = readCreds(creds, "the pod's credential");
+    const { jwt, seed, name, account } = readCreds(creds, "the pod's credential");
     const { publicKey, seed: substitute } = userKeysFromSeed(
-      derivedSeed('U', seed, `substitute ${account}`),
+      derivedSeed('U', substituteSeed ?? seed, `substitute ${account}`),
       name,
     );
     const { pub, sub } = claimsIn(jwt).nats;
     this.users.set(publicKey, {
       pod,
       grant: {
-        inbox: `${inboxPrefix}.`,
+        inbox: `${inboxPrefix.replace(ACCOUNT_TOKEN, '')}.`,
         publish: patternOf(pub?.allow),
         subscribe: patternOf(sub?.allow),
         isInboxOnly,
@@ -92,9 +95,6 @@ export class Users {
     });
     const permissions = { publish: [`${inboxPrefix}.>`], subscribe: [`${inboxPrefix}.>`] };
     const untrusted = { account, seed: derivedSeed('A', substitute, 'issuer') };
-    return credsText(
-      await applicationJwt(untrusted, { name, publicKey, permissions, expiresAt }),
-      substitute,
-    );
+    return credsText(await applicationJwt(untrusted, { name, publicKey, permissions }), substitute);
   }
 }

@@ -82,9 +82,14 @@ afterAll(async () => {
 
 type Values = Record<string, string | undefined>;
 
-/** The node has no proxy at first, so an account is exempt unless `isolated` is undefined. */
+/**
+ * The node has no proxy at first, so an account is exempt unless `isolated` is undefined. With a lifetime, the
+ * credentials of such an account expire.
+ */
 function account(name: string, values: Values) {
-  const declared = Object.entries({ isolated: 'false', ...values }).filter(([, value]) => value);
+  const declared = Object.entries({ isolated: 'false', lifetime: '1h', ...values }).filter(
+    ([, value]) => value,
+  );
   const entries = declared.map(([key, value]) => [`nats.troupe.dev/${key}`, value]);
   const metadata = { name, annotations: Object.fromEntries(entries) };
   return { apiVersion: 'v1', kind: 'ServiceAccount', metadata };
@@ -161,7 +166,7 @@ test('a pod gets files and variables, which its own variables can use and overri
   const inbox = `_INBOX.${metadata.uid}`;
   expect(variables('web')).toMatchObject({
     SERVER: 'nats://10.244.0.1:4222',
-    NATS_INBOX_PREFIX: inbox,
+    NATS_INBOX_PREFIX: expect.stringMatching(`^${inbox}\\.\\w+$`),
     NATS_CONTEXT: 'mine',
   });
   expect(file('web', variables('web').NATS_CA!)).toBe('PEM');
@@ -345,32 +350,14 @@ describe('an account that is not exempt', () => {
       ...keys,
       'substitute',
     ]);
-    expect(revoked.filter((key) => keys.includes(key))).toEqual([]);
+    expect(revoked).not.toContain(keys[0]);
+    expect(signing.revocations()[keys[1]] ?? 0).toBeLessThan(kept.get(uid).issuedAt);
     expect(events).toEqual(expect.arrayContaining(['older NotIsolated', 'newer StillIsolated']));
     // Only behind the proxy may a pod reply to any subject that a caller names.
     expect(credential('older').permissions.mayRespond).toBe(false);
     await cluster.apply(account('newer', values));
     await cluster.advance('1h');
     expect(kept.get(uid).permissions.mayRespond).toBe(true);
-  });
-
-  test('an agent of 0.11 gets the answer that a host of 0.11 gives', async () => {
-    const { world, limits } = kernel();
-    const client = new AgentClient({
-      world,
-      cluster: 'dev',
-      node: 'real',
-      shards: limits.shards,
-      limits: AGENT_LIMITS,
-    });
-    const { uid = '' } = (await cluster.get('pods', 'older')).metadata;
-    const ask = async () => {
-      const request = { namespace: 'default', name: 'older', uid, canIsolate: true };
-      return (await settle(client.podCredential(request))).credential!.isIsolated;
-    };
-    expect(await ask()).toBe(false);
-    await cluster.apply(account('older', { publish: 'a', isolated: 'true' }));
-    expect(await ask()).toBe(true);
   });
 
   test('the node keeps the key from the pod, also across a restart while no host signs', async () => {

@@ -39,7 +39,9 @@ type Address = Pick<PodContext, 'url' | 'ca'>;
 
 /** What the next agent takes over, besides the credential of an isolated pod. */
 interface KeptState {
-  readonly inUse: InUse;
+  readonly credential?: InUse;
+  /** COMPAT(0.12.0): its name for `credential`. Without it, its agent writes the substitute that its proxy accepts. */
+  readonly inUse?: InUse;
   readonly address?: Address;
 }
 
@@ -110,7 +112,7 @@ export class PodNatsIdentity {
       this.isIsolated = Boolean(this.kept);
       const state: KeptState | undefined = await read(STATE_FILE, this.keptFolder);
       this.address = state?.address ?? { url: context.url, ca: context.ca };
-      this.reconnects.resume(state?.inUse ?? {});
+      this.reconnects.resume(state?.credential ?? state?.inUse ?? {});
       if (this.kept && !this.isStopped) await natsIdentities!.relay.isolate?.(this.uid, this.kept, true);
     };
     // A file that cannot be read is replaced by the renewal.
@@ -228,7 +230,7 @@ export class PodNatsIdentity {
       this.reconnects.start(credential, isSaved);
       // The next agent takes a pod that has files and no kept credential as one without the proxy.
       await this.keep().then(write);
-    } else if (cause === 'due' || !this.current!.size || !this.reconnects.canKeep(credential))
+    } else if (!this.current!.size || !this.reconnects.keeps(credential, cause === 'due'))
       await this.reconnects.replace(credential, servers, write);
     // The substitute is still the same, and Troupe's own client would move to new connections for new files.
     else if (!isIsolated) await write();
@@ -310,7 +312,7 @@ export class PodNatsIdentity {
     if (this.isStopped) return;
     const { volumes } = this.options.node;
     const file = (value: unknown) => ({ content: encode(value), mode: 0o600 });
-    const state: KeptState = { inUse: this.reconnects.inUse, address: this.address };
+    const state: KeptState = { credential: this.reconnects.inUse, address: this.address };
     const files = new Map([[STATE_FILE, file(state)]]);
     if (this.kept) files.set(KEPT_FILE, file(this.kept));
     await volumes.makeDirectory(this.keptFolder, { mode: 0o700 });
@@ -324,13 +326,17 @@ export class PodNatsIdentity {
     try {
       const support = {
         ...this.reconnects.support(Boolean(this.current)),
+        // COMPAT(0.12.0): its hosts isolate no pod without these two.
         canIsolate: true,
         keepsIsolation: true,
+        keepsSubstitute: true,
         isDirect: this.isIsolated === false,
       };
       const { credential } = await node.natsIdentities!.client.podCredential({ ...pod, ...support });
       await lastKnown.save(id, credential);
-      return { credential };
+      // An isolated pod keeps its first substitute, so that its program need not read the file again.
+      const substituteSeed = this.kept?.substituteSeed ?? credential?.substituteSeed;
+      return { credential: credential && { ...credential, substituteSeed } };
     } catch (error) {
       if (this.current || !node.secretsOnDisk) throw error;
       return { credential: await lastKnown.recover<PodCredential>(id, error), isSaved: true };

@@ -55,9 +55,12 @@ export class NatsReconnects {
   }
 
   /** Whether the connections can keep the credential that they have, although this one was issued. */
-  canKeep({ version, lifetimeMs }: PodCredential): boolean {
+  keeps(credential: PodCredential, isDue: boolean): boolean {
+    const { version, lifetimeMs, isLasting } = credential;
+    if (version !== this.inFile.version) return false;
+    if (isLasting) this.start(credential);
     const isShorter = this.options.node.clock.now() + lifetimeMs < (this.inFile.expiresAt ?? 0);
-    return version === this.inFile.version && this.untilRenewalMs > 0 && !isShorter;
+    return isLasting || (!isDue && this.untilRenewalMs > 0 && !isShorter);
   }
 
   /** What the node tells the signing host. */
@@ -68,7 +71,7 @@ export class NatsReconnects {
     return { canReconnect, replaces: hasFiles ? replaces : undefined };
   }
 
-  /** Notes the pod's first credential. A saved one has an unknown age. */
+  /** Notes a credential that has just been issued. A saved one has an unknown age. */
   start({ version, lifetimeMs }: PodCredential, isSaved = false): void {
     const now = this.options.node.clock.now();
     this.inFile = isSaved

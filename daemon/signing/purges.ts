@@ -1,8 +1,8 @@
-// Lets clients replace and delete the objects of an object store, on Troupe's own servers.
+// Lets clients compact a bucket, and replace and delete the objects of an object store, on Troupe's own servers.
 //
-// Clients do that by purging a subject of the store's stream. The application account drops every purge on `$JS.API`
-// (see application-api.ts), and a mapping cannot select streams by the prefix `OBJ_`. So while anyone may write an
-// object store, hosts subscribe to the purges in that account, and forward those that name one subject of a store.
+// Clients do that by purging one subject of the stream. The application account drops every purge on `$JS.API` (see
+// application-api.ts), and a mapping cannot select streams by a prefix. So while anyone may write a bucket or an object
+// store, hosts subscribe to the purges in that account, and forward those that name one key or object.
 import { CREDENTIALS, credentialFromRecord } from '../../actors/access/credentials.ts';
 import { ViewIndex } from '../../actors/resources/index.ts';
 import type { View } from '../../actors/runtime/index.ts';
@@ -16,7 +16,7 @@ import {
   type Seeds,
 } from '../../messaging/nats/trust.ts';
 import type { Bus, Message, World } from '../../messaging/ports.ts';
-import { declaredGrant } from '../../schemas/access/nats-grant.ts';
+import { declaredGrant, type NatsGrant } from '../../schemas/access/nats-grant.ts';
 import { orElse } from '../../schemas/errors.ts';
 
 const PURGE = '$JS.API.STREAM.PURGE.';
@@ -27,33 +27,44 @@ const REFUSAL = {
   error: {
     code: 403,
     description:
-      "in the application account, a purge must name one subject of an object store: use the administrator's context",
+      "in the application account, a purge must name one key of a bucket, or one subject of an object store: use the administrator's context",
   },
 };
 
+const KEY = /^\$KV\.([-\w]+)(?:\.(?![*>](?:\.|$))[^\s.]+)+$/;
+const OBJECT = /^\$O\.([-\w]+)\.[CM]\.[^\s.*>]+$/;
+
+/** The credentials of 0.10.0 lack `objectStores`. */
+const writes = (grant: Partial<NatsGrant> | undefined) =>
+  grant?.buckets?.length || grant?.objectStores?.length;
+
 const WRITERS = [
-  new ViewIndex('serviceaccounts', ({ record }) =>
-    declaredGrant(record.object)?.objectStores.length ? [WRITES] : [],
-  ),
+  new ViewIndex('serviceaccounts', ({ record }) => (writes(declaredGrant(record.object)) ? [WRITES] : [])),
   new ViewIndex(CREDENTIALS, ({ record }) => {
-    // The credentials of 0.10.0 lack this part.
     const { grant, isUnlimited, isRevoked } = credentialFromRecord(record);
-    return !isRevoked && (isUnlimited || grant?.objectStores?.length) ? [WRITES] : [];
+    return !isRevoked && (isUnlimited || writes(grant)) ? [WRITES] : [];
   }),
 ];
 
+/** What a purge of this stream may be forwarded with. A compaction keeps the marker of a recent deletion. */
+function allowedPurge(stream: string, data: Uint8Array): object | undefined {
+  const { filter, keep, ...rest } = orElse({}, () => decode(data) ?? {}) as Record<string, unknown>;
+  if (typeof filter !== 'string' || Object.values(rest).some(Boolean)) return undefined;
+  const [bucket, store] = [KEY.exec(filter)?.[1], OBJECT.exec(filter)?.[1]];
+  if (bucket && stream === `KV_${bucket}`) return { filter, keep };
+  return store && stream === `OBJ_${store}` && !keep ? { filter } : undefined;
+}
+
 /** `bus` is a connection to the application account. */
-export function serveObjectPurges(bus: Bus, privateApi: string): void {
+export function servePurges(bus: Bus, privateApi: string): void {
   const serve = (message: Message) => {
     const { subject, data, headers, reply } = message;
     // The server adds this header to an administrator's request, which reaches JetStream by its own import.
     if ('Nats-Request-Info' in headers) return;
     const stream = subject.slice(PURGE.length);
-    const { filter, ...rest } = orElse({}, () => decode(data) ?? {}) as { filter?: unknown };
-    const store = typeof filter === 'string' && /^\$O\.([-\w]+)\.[CM]\.[^\s.*>]+$/.exec(filter)?.[1];
-    if (!store || stream !== `OBJ_${store}` || Object.values(rest).some(Boolean))
-      return message.respond(encode(REFUSAL));
-    bus.publish(`${privateApi}.STREAM.PURGE.${stream}`, encode({ filter }), undefined, reply);
+    const purge = allowedPurge(stream, data);
+    if (!purge) return message.respond(encode(REFUSAL));
+    bus.publish(`${privateApi}.STREAM.PURGE.${stream}`, encode(purge), undefined, reply);
   };
   bus.subscribe(`${PURGE}*`, serve, { queue: 'troupe' });
 }
@@ -66,7 +77,7 @@ interface PurgeOptions {
   readonly connection: () => { readonly servers: readonly string[]; readonly ca?: string };
 }
 
-export function keepServingObjectPurges(options: PurgeOptions): { stop(): void } {
+export function keepServingPurges(options: PurgeOptions): { stop(): void } {
   const { world, view, seeds, connection } = options;
   let current: { readonly settings: string; readonly nats: NatsWorld } | undefined;
   let isStopped = false;
@@ -84,7 +95,7 @@ export function keepServingObjectPurges(options: PurgeOptions): { stop(): void }
   const warn = (error: unknown) => {
     if (String(error) === lastFailure) return;
     lastFailure = String(error);
-    world.trace.log('warn', 'cannot serve the deletions in object stores', { error: lastFailure });
+    world.trace.log('warn', 'cannot serve the purges of buckets and object stores', { error: lastFailure });
   };
   const run = async () => {
     while (!isStopped) {
@@ -108,13 +119,13 @@ async function connect({ world, seeds, connection }: PurgeOptions): Promise<Nats
   const privateApi = privateApplicationApi(seeds());
   // The user's key exists only in this process, so there is no file to rotate or revoke.
   const { publicKey, seed } = newUser();
-  const name = 'host (object stores)';
+  const name = 'host (purges)';
   const permissions = {
     publish: [`${privateApi}.STREAM.PURGE.*`, '_INBOX.>'],
     subscribe: [`${PURGE}*`, '_INBOX.>'],
   };
   const jwt = await applicationJwt(applicationSigner(seeds()), { name, publicKey, permissions });
   const nats = await connectNats({ ...world, ...connection(), name, signedUser: { jwt, seed } });
-  serveObjectPurges(nats.bus, privateApi);
+  servePurges(nats.bus, privateApi);
   return nats;
 }
