@@ -11,8 +11,11 @@ export type FieldPath = (string | number)[];
 
 /** Why the integer with these digits cannot be stored in this field. Undefined if it can. */
 export function integerProblem(digits: string, path: FieldPath): string | undefined {
-  const value = Number(digits);
-  if (String(value) === digits || LIMITS.includes(value) || mayBeRounded(path)) return undefined;
+  return LIMITS.includes(Number(digits)) || mayBeRounded(path) ? undefined : roundingOf(digits, path);
+}
+
+function roundingOf(digits: string, path: FieldPath): string | undefined {
+  if (String(Number(digits)) === digits) return undefined;
   const field = path
     .map((at, index) => (typeof at === 'number' ? `[${at}]` : index ? `.${at}` : at))
     .join('');
@@ -30,30 +33,35 @@ function mayBeRounded(path: FieldPath): boolean {
  * Checks the result of `JSON.parse`, which rounds integers and reads 1e999 as Infinity. Reads its text only if it has
  * a number above 2^53. Errors: `BAD_REQUEST`.
  */
-export function checkNumbers(value: unknown, json: string | Uint8Array): void {
+export function checkNumbers(value: unknown, json: string | Uint8Array, problemOf = integerProblem): void {
   if (!hasLargeNumber(value)) return;
   const text = typeof json === 'string' ? json : new TextDecoder().decode(json);
   const exact = text.replace(STRING_OR_NUMBER, (token) => (INTEGER.test(token) ? `"${token}"` : token));
-  compare(value, JSON.parse(exact), []);
+  compare(value, JSON.parse(exact), [], problemOf);
 }
 
-function hasLargeNumber(value: unknown): boolean {
+/** As {@link checkNumbers}, for the data of a user's actor, in which no integer may be rounded. */
+export function checkExactNumbers(value: unknown, json: string | Uint8Array): void {
+  checkNumbers(value, json, roundingOf);
+}
+
+export function hasLargeNumber(value: unknown): boolean {
   if (typeof value === 'number') return Math.abs(value) > Number.MAX_SAFE_INTEGER;
   if (typeof value !== 'object' || value === null) return false;
   return (Array.isArray(value) ? value : Object.values(value)).some(hasLargeNumber);
 }
 
 /** `exact` is `value` with the digits of each long integer in its place. */
-function compare(value: unknown, exact: unknown, path: FieldPath): void {
+function compare(value: unknown, exact: unknown, path: FieldPath, problemOf: typeof integerProblem): void {
   if (typeof value === 'number') {
     const problem = Number.isFinite(value)
-      ? typeof exact === 'string' && integerProblem(exact, path)
+      ? typeof exact === 'string' && problemOf(exact, path)
       : 'the body has a number that is too large';
     if (problem) throw new TroupeError('BAD_REQUEST', problem);
   } else if (typeof value === 'object' && value !== null) {
     for (const [key, inner] of Object.entries(value)) {
       path.push(Array.isArray(value) ? Number(key) : key);
-      compare(inner, (exact as Record<string, unknown>)[key], path);
+      compare(inner, (exact as Record<string, unknown>)[key], path, problemOf);
       path.pop();
     }
   }

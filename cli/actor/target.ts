@@ -4,7 +4,7 @@ import { parseObjectId } from '../../client/target.ts';
 import type { ActorId } from '../../messaging/identity.ts';
 import { escapeId } from '../../schemas/custom/actor-name.ts';
 import type { Kind } from '../../schemas/kinds.ts';
-import { checkNumbers } from '../../schemas/numbers.ts';
+import { checkExactNumbers } from '../../schemas/numbers.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { UsageError } from '../errors.ts';
 import { typeName } from '../print/output.ts';
@@ -55,6 +55,6 @@ export function parseJsonArgument(what: string, text: string): unknown {
   } catch (error) {
     throw new UsageError(`${what} is not JSON: ${(error as Error).message}`);
   }
-  checkNumbers(value, text);
+  checkExactNumbers(value, text);
   return value;
 }

@@ -5,7 +5,7 @@ import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import { TroupeError } from '../../schemas/errors.ts';
 import { afterLastRead, eventBodies } from './event-stream.ts';
 import { directHandlers, type Handler } from './handler.ts';
-import { type BodyReader, FASTIFY_ADVICE, withoutBody } from './requests.ts';
+import { type BodyReader, FASTIFY_ADVICE, withoutBody, withParsedBody } from './requests.ts';
 import { type AnyResponse, errorResponse, JsonResponse } from './responses.ts';
 
 /** Express removes the mount path from `url`, and its parsers leave their result in `body`. */
@@ -64,6 +64,7 @@ function requestOf(incoming: NodeRequest, signal: AbortSignal, withBody: boolean
         for (const value of Array.isArray(values) ? values : [values]) headers.append(name, value);
     if (host && !given.host) headers.append('host', host);
     if (incoming.readableEnded && body === undefined) withoutBody.add(request);
+    if (incoming.readableEnded && !isRaw(incoming.body)) withParsedBody.add(request);
     return request;
   } catch {
     return undefined;
@@ -77,10 +78,13 @@ function originOf(url: string): string {
   return last.origin;
 }
 
+function isRaw(body: unknown): body is string | Buffer {
+  return typeof body === 'string' || Buffer.isBuffer(body);
+}
+
 function bodyOf(incoming: NodeRequest): RequestInit['body'] {
   const { body } = incoming;
-  if (incoming.readableEnded)
-    return typeof body === 'string' || Buffer.isBuffer(body) ? body.toString() : JSON.stringify(body);
+  if (incoming.readableEnded) return isRaw(body) ? body.toString() : JSON.stringify(body);
   const reader = readerOf(incoming);
   const pull = async (controller: ReadableStreamDefaultController) => {
     const { done, value } = await reader.read();

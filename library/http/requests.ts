@@ -5,7 +5,7 @@ import { PAGE } from '../../schemas/custom/page-protocol.ts';
 import { TAG } from '../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { isPlainObject, isTooDeep } from '../../schemas/json.ts';
-import { checkNumbers } from '../../schemas/numbers.ts';
+import { checkExactNumbers, hasLargeNumber } from '../../schemas/numbers.ts';
 import { refuse } from '../../schemas/options.ts';
 import type { UncheckedEvent } from './options.ts';
 
@@ -24,6 +24,9 @@ export const FASTIFY_ADVICE =
 
 /** The requests whose body a framework has read, and has not passed on. */
 export const withoutBody = new WeakSet<Request>();
+
+/** The requests whose body a framework has parsed, so that the text which the client sent is gone. */
+export const withParsedBody = new WeakSet<Request>();
 
 /** `body` replaces that of the request. Errors: `UNSUPPORTED_MEDIA`, `TOO_LARGE`, `BAD_REQUEST`. */
 export async function eventIn(
@@ -53,7 +56,10 @@ export async function eventIn(
   if (!isPlainObject(event) || typeof event.type !== 'string')
     refuse('body', 'must be an event with a "type"');
   // A deeper event is refused when it is sent.
-  if (!isTooDeep(event)) checkNumbers(event, bytes);
+  if (isTooDeep(event)) return event as UncheckedEvent;
+  if (withParsedBody.has(request) && hasLargeNumber(event))
+    refuse('body', 'has a number above 2^53, which the framework may have rounded; write it as a string');
+  checkExactNumbers(event, bytes);
   return event as UncheckedEvent;
 }
 

@@ -6,6 +6,7 @@ import { checkPattern } from '../../../messaging/checks.ts';
 import { type ConsumerOptions, checkStreamName, type StoredMessage } from '../../../messaging/jetstream.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import type { Kind } from '../../../schemas/kind.ts';
+import { checkExactNumbers } from '../../../schemas/numbers.ts';
 
 /** A message of a stream, as the functions of a subscription receive it. */
 export interface StreamMessage {
@@ -21,7 +22,7 @@ export interface StreamMessage {
   readonly time: number;
   /** Throws if the data is not UTF-8. */
   string(): string;
-  /** Throws if the data is not JSON. The type is not checked; the kind's `events` can check the event. */
+  /** Throws if the data is not JSON, or has an integer that would be rounded. The type is not checked. */
   json<T = unknown>(): T;
 }
 
@@ -85,13 +86,16 @@ export function streamMessageOf({
   timeMicros,
 }: StoredMessage): StreamMessage {
   const string = () => UTF8.decode(data);
-  const json = () => {
+  const json = <T>() => {
+    let value: T;
     try {
-      return JSON.parse(string());
+      value = JSON.parse(string());
     } catch {
       // The parser's message quotes the data, and would be logged.
       throw new SyntaxError('the data is not JSON');
     }
+    checkExactNumbers(value, data);
+    return value;
   };
   const time = Math.floor(timeMicros / 1_000);
   return { subject, tokens: subject.split('.'), headers, data, sequence, time, string, json };

@@ -8,6 +8,7 @@ import { checkedWait, WAIT } from '../../../messaging/state-wait.ts';
 import { isMutation } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { asServed } from '../../../schemas/kind.ts';
+import { checkExactNumbers } from '../../../schemas/numbers.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { messageIdOf, requestIdentityOf } from '../../runtime/index.ts';
 import { erase } from '../operations/erase.ts';
@@ -29,6 +30,7 @@ export function handleActorVerb(host: ResourceHost, request: AddressedRequest): 
     throw new TroupeError('UNSUPPORTED', `${plural} do not support ${verb}: only kinds from defineKind do`);
   const body = decode(message.data);
   checkDepth(body);
+  checkExactNumbers(body, message.data);
   const id = { plural, namespace, name };
   if (verb === 'wait') return wait(host, request, id, body);
   if (verb === 'readlog') return handleReadLog(host, id, body);

@@ -17,7 +17,7 @@ import { deleteOptionsOf, isMutation } from '../../../messaging/verb-options.ts'
 import { isStatus, TroupeError } from '../../../schemas/errors.ts';
 import { asServed, converted } from '../../../schemas/kind.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
-import { checkNumbers } from '../../../schemas/numbers.ts';
+import { checkExactNumbers, checkNumbers } from '../../../schemas/numbers.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import {
   type ActorResponse,
@@ -54,7 +54,9 @@ export async function handleWrite(
   checkKindSize(definition.kind, address, message.data.length);
   const given = decode(message.data);
   checkDepth(given);
-  checkNumbers(given, message.data);
+  const isEvent = EVENT_VERBS.includes(verb);
+  if (isEvent) checkExactNumbers(given, message.data);
+  else checkNumbers(given, message.data);
   // The router and the owner's ledger read `dryRun` from the options only.
   const deletion = verb === 'delete' ? { dryRun: deleteOptionsOf(given, options).dryRun } : {};
   const id = messageIdOf(message.headers);
@@ -63,7 +65,6 @@ export async function handleWrite(
     definition.kind.versions?.find(({ apiVersion }) => apiVersion === (body as KubeObject)?.apiVersion) ??
     addressed;
   const custom = definition.kind.versions && { version: kind.apiVersion, mustHandle: verb === 'ask' };
-  const isEvent = EVENT_VERBS.includes(verb);
   const hostConfirms =
     verb === 'ask' && message.headers[HEADER.prefer] !== CONFIRMS_ERROR && !kind.convertAll;
   const ofEvent = isEvent && eventOptionsOf(message, hostConfirms);

@@ -1,9 +1,11 @@
 // Admits a BulkOperation, and records its creator, on whose behalf it sends every request.
+
 import { checkedEdit } from '../../../messaging/actor-operations.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
 import { ADMINISTRATOR } from '../../../schemas/access/user.ts';
 import type { BulkOperation, BulkOperationSpec } from '../../../schemas/bulk-operation.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { checkExactNumbers } from '../../../schemas/numbers.ts';
 import { type Admission, checkDepth, forbidden, WEBHOOK_ORDER } from '../../resources/index.ts';
 import { authorizeOperation, planOf } from './plan.ts';
 
@@ -36,6 +38,7 @@ function checkBody({ verb, body }: BulkOperationSpec): void {
   const value = JSON.parse(body) as Record<string, unknown>;
   const refuse = (text: string) => new TroupeError('BAD_REQUEST', text);
   checkDepth(value);
+  checkExactNumbers(value, body);
   if (verb === 'edit') {
     const { state, context, revision } = checkedEdit(value);
     if (revision !== undefined) throw refuse('revision: applies to one actor only');

@@ -21,6 +21,7 @@ import {
 import { fromStatus, hasCode, orElse, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import { labelErrors } from '../../../schemas/names.ts';
+import { checkExactNumbers } from '../../../schemas/numbers.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { authorize } from '../../access/authorizer.ts';
 import { permissionsFor } from '../../access/nats-verbs.ts';
@@ -292,6 +293,7 @@ function parsed(id: ActorId, text: string): Record<string, unknown> {
     throw cannotRedeliver(id, 'its content is not JSON');
   }
   checkDepth(value);
+  checkExactNumbers(value, text);
   return { ...(value as object) };
 }
 
