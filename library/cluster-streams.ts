@@ -61,7 +61,7 @@ export class ClusterStreams {
     this.#options = options;
   }
 
-  /** Creates a stream with NATS' default settings, unless it exists. Errors: `CONFLICT` if it has other subjects. */
+  /** Creates a stream with NATS' default settings, or adds subjects to one that exists. Errors: `CONFLICT`. */
   create(name: string, subjects: readonly string[]): Promise<void> {
     return createStream(this.#options.jetStream, name, subjects, this.#options.replicas);
   }

@@ -1,6 +1,7 @@
 // The port for users' JetStream streams and their durable pull consumers. Its adapters are `nats/jetstream.ts` and
 // `memory/jetstream.ts`.
 
+import { coversSubject } from '../schemas/access/nats-grant.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { subjectsOverlap } from '../schemas/subject-overlap.ts';
 import { checkBytes, MAX_NAME_BYTES } from './checks.ts';
@@ -109,8 +110,8 @@ export interface JetStream extends Consumers {
   readonly ownPrefixes: readonly string[];
   /** True if streams may elect leaders. The subjects of a stream without a leader have no responders. */
   readonly hasElections?: boolean;
-  /** Whether a stream stores the subject, with or without a leader. Errors: `FORBIDDEN`, `UNAVAILABLE`, `TIMEOUT`. */
-  storesSubject?(subject: string): Promise<boolean>;
+  /** A stream that stores the subject, with or without a leader. Errors: `FORBIDDEN`, `UNAVAILABLE`, `TIMEOUT`. */
+  streamOf(subject: string): Promise<string | undefined>;
   /** The host sets this to the value of `--nats-account`. */
   applicationAccount?: string;
   /** Errors: `SETUP` if `applicationAccount` is set, and its API is not imported. */
@@ -118,8 +119,8 @@ export interface JetStream extends Consumers {
   /** Resolves to JetStream's response. Errors: `INVALID` if it refuses the request, and those of {@link Consumers}. */
   manage(request: ManageRequest): Promise<object>;
   /**
-   * Keeps a stream that exists with these subjects. In a NATS cluster it gets three replicas, or as many as fit.
-   * Errors: `CONFLICT` if the subjects differ or are taken.
+   * A stream that exists gets the subjects that it lacks. In a NATS cluster it gets three replicas, or as many as fit.
+   * Errors: those of {@link needsSubjects}; `CONFLICT` if the subjects are taken.
    */
   createStream(stream: string, subjects: readonly string[], replicas?: number): Promise<void>;
   /** Deletes a stream with its consumers; does nothing if it does not exist. */
@@ -179,14 +180,17 @@ export function checkConsumerFilter({ stream, subject }: ConsumerOptions, stored
   throw new TroupeError('INVALID', `stream "${stream}" stores ${stored.join(', ')}, and not ${subject}`);
 }
 
-/** Errors: `CONFLICT`. */
-export function checkSameSubjects(
-  stream: string,
-  stored: readonly string[],
-  wanted: readonly string[],
-): void {
-  if (String([...stored].sort()) === String([...wanted].sort())) return;
-  throw new TroupeError('CONFLICT', `stream "${stream}" exists with other subjects: ${stored.join(', ')}`);
+/**
+ * True if `wanted` widens the subjects of a stream. False if the stream has them all, as it does for an earlier
+ * release. Errors: `CONFLICT` if neither list covers the other, since the stream may be another program's.
+ */
+export function needsSubjects(stream: string, stored: readonly string[], wanted: readonly string[]): boolean {
+  const covers = (outer: readonly string[], inner: readonly string[]) =>
+    inner.every((subject) => outer.some((wider) => coversSubject(wider, subject)));
+  if (covers(stored, wanted)) return false;
+  if (stored.length > 0 && covers(wanted, stored)) return true;
+  const text = `stream "${stream}" exists with other subjects: ${stored.join(', ')}`;
+  throw new TroupeError('CONFLICT', `${text}. List those too, or choose another name`);
 }
 
 export function missingStream(stream: string): TroupeError {

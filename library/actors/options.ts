@@ -73,8 +73,8 @@ export interface ServeOptions {
    */
   readonly name?: string | undefined;
   /**
-   * Troupe creates these JetStream streams unless they exist. Each key is the name of a stream, and its value lists the
-   * subjects. Default: none.
+   * Troupe creates these JetStream streams, or adds the subjects that they lack. Each key is the name of a stream, and
+   * its value lists all its subjects. Default: none.
    */
   readonly streams?: Readonly<Record<string, readonly string[]>> | undefined;
   /** Troupe logs to this pino-compatible logger. By default, warnings and errors go to standard error as JSON lines. */

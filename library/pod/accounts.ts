@@ -42,7 +42,7 @@ export function storeOf(current: () => Accounts): Store {
   const jetStream: JetStream = {
     ownPrefixes: streams().ownPrefixes,
     hasElections: streams().hasElections,
-    storesSubject: (subject) => streams().storesSubject!(subject),
+    streamOf: (subject) => streams().streamOf(subject),
     open: (options) => streams().open(options).catch(namingGrant('streams', options.stream)),
     list: (stream, prefix) => streams().list(stream, prefix).catch(namingGrant('streams', stream)),
     position: (...args) => streams().position(...args),

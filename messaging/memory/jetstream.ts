@@ -1,12 +1,12 @@
 // The JetStream port of one client of a memory network.
 import { TroupeError } from '../../schemas/errors.ts';
+import { subjectsOverlap } from '../../schemas/subject-overlap.ts';
 import {
   ACK_WAIT_MS,
   type ConsumerOptions,
   type ConsumerPosition,
   type ConsumerRef,
   checkConsumerFilter,
-  checkSameSubjects,
   type Delivery,
   type FetchOptions,
   foreignReceipt,
@@ -15,6 +15,7 @@ import {
   type ManageRequest,
   missingConsumer,
   missingStream,
+  needsSubjects,
   type StoredMessage,
 } from '../jetstream.ts';
 import type { MemoryNetwork } from './network.ts';
@@ -44,10 +45,17 @@ export class MemoryJetStream implements JetStream {
   async createStream(stream: string, subjects: readonly string[]): Promise<void> {
     await this.#requireConnection();
     const existing = this.#network.streams.byName.get(stream);
-    if (existing) return checkSameSubjects(stream, existing.subjects, subjects);
+    if (existing && !needsSubjects(stream, existing.subjects, subjects)) return;
     if (overlapsOthers(this.#network, stream, subjects))
       throw new TroupeError('CONFLICT', `stream "${stream}": subjects overlap with an existing stream`);
-    addStream(this.#network, stream, subjects);
+    if (existing) existing.listenTo(subjects);
+    else addStream(this.#network, stream, subjects);
+  }
+
+  async streamOf(subject: string): Promise<string | undefined> {
+    await this.#requireConnection();
+    const all = [...this.#network.streams.byName];
+    return all.find(([, { subjects }]) => subjects.some((one) => subjectsOverlap(one, subject)))?.[0];
   }
 
   async deleteStream(stream: string): Promise<void> {

@@ -12,7 +12,6 @@ import {
   type ConsumerPosition,
   type ConsumerRef,
   checkConsumerFilter,
-  checkSameSubjects,
   type Delivery,
   type FetchOptions,
   foreignReceipt,
@@ -21,11 +20,12 @@ import {
   type ManageRequest,
   missingConsumer,
   missingStream,
+  needsSubjects,
   type Shortfall,
   type StoredMessage,
   withMostReplicas,
 } from '../jetstream.ts';
-import { resumedSubjects } from '../paused-subjects.ts';
+import { pausedBy, pausedSubjects, resumedSubjects } from '../paused-subjects.ts';
 import { poll } from '../retry.ts';
 import { sha256 } from '../system/digest.ts';
 import { accountShortfalls } from './account-check.ts';
@@ -102,7 +102,7 @@ export class NatsJetStream implements JetStream {
     return this.#hadElections;
   }
 
-  async storesSubject(subject: string): Promise<boolean> {
+  async streamOf(subject: string): Promise<string | undefined> {
     const { clock } = this.#link;
     if (this.#deniedLookup && clock.monotonic() < this.#deniedLookup.untilMs) throw this.#deniedLookup.error;
     const reply = await this.#link
@@ -115,7 +115,7 @@ export class NatsJetStream implements JetStream {
     const { streams, error } = decode(reply.data) as { streams?: string[] | null; error?: ApiError };
     if (error && error.err_code !== JS_ERROR.notEnabledForAccount)
       throw new TroupeError('UNAVAILABLE', `${subject}: ${error.description}`);
-    return Boolean(streams?.length);
+    return streams?.[0];
   }
 
   get ownPrefixes(): readonly string[] {
@@ -155,8 +155,8 @@ export class NatsJetStream implements JetStream {
     const info = await withMostReplicas(wanted, (num_replicas) =>
       this.#create(stream, subjects, num_replicas),
     );
-    const { config, cluster } = info;
-    checkSameSubjects(stream, resumedSubjects(config.subjects), subjects);
+    const isNarrower = needsSubjects(stream, resumedSubjects(info.config.subjects), subjects);
+    const { config, cluster } = isNarrower ? await this.#setSubjects(info.config, subjects) : info;
     if (!cluster?.name || config.num_replicas >= wanted || !hasDefaultSettings(config)) return;
     // It was created while fewer servers ran, or by 0.4.0 or earlier.
     await this.#call(`STREAM.UPDATE.${stream}`, { stream }, { ...config, num_replicas: wanted }).catch(
@@ -166,6 +166,18 @@ export class NatsJetStream implements JetStream {
           replicas: config.num_replicas,
           message,
         }),
+    );
+  }
+
+  /** A paused stream stays paused. */
+  #setSubjects(config: StreamConfig, wanted: readonly string[]): Promise<StreamInfo> {
+    const server = pausedBy(config.subjects);
+    const subjects = server === undefined ? wanted : pausedSubjects(wanted, server);
+    const about = { stream: config.name };
+    return this.#call<StreamInfo>(`STREAM.UPDATE.${config.name}`, about, { ...config, subjects }).catch(
+      (error) => {
+        throw isRefusal(error, JS_ERROR.subjectsOverlap) ? new TroupeError('CONFLICT', error.message) : error;
+      },
     );
   }
 

@@ -19,7 +19,7 @@ const RETRY_DELAY = exponential(50, 1_000);
 interface Ports {
   readonly bus: Pick<Bus, 'request' | 'status'>;
   readonly clock: Clock;
-  readonly jetStream: Pick<JetStream, 'hasElections' | 'storesSubject'>;
+  readonly jetStream: Pick<JetStream, 'hasElections' | 'streamOf'>;
 }
 
 interface StreamMessage {
@@ -64,7 +64,7 @@ async function publishWithRetries(ports: Ports, message: StreamMessage): Promise
     send(ports, message).catch(async (cause) => {
       if (hasCode(cause, 'TIMEOUT')) timeout = cause;
       if (!mayLookUp || isBusy(cause) || !retryIf(cause)) throw cause;
-      const isStored = await jetStream.storesSubject?.(message.subject).catch((error) => {
+      const isStored = await jetStream.streamOf(message.subject).then(Boolean, (error) => {
         mayLookUp = !hasCode(error, 'FORBIDDEN');
       });
       throw isStored === false ? noStream(message, cause) : cause;

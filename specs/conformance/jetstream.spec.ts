@@ -165,4 +165,17 @@ describe.each([...WORLDS, ...REPLICATED_WORLDS])('%s', (_name, openWorld) => {
     expect(await codeOf(js.createStream('g', ['f.x']))).toBe('CONFLICT');
     expect(await codeOf(js.deleteStream('missing'))).toBe('none');
   });
+
+  test('a stream gains subjects, and loses none', async () => {
+    const streamsOf = () =>
+      Promise.all(['wide.a', 'wide.b', 'wider', 'taken'].map((one) => js.streamOf(one)));
+    await js.createStream('wide', ['wide.a']);
+    await js.createStream('taken', ['taken']);
+    expect(await streamsOf()).toEqual(['wide', undefined, undefined, 'taken']);
+    await js.createStream('wide', ['wide.*', 'wider']);
+    await js.createStream('wide', ['wide.a']);
+    expect(await codeOf(js.createStream('wide', ['wide.*', 'other']))).toBe('CONFLICT');
+    expect(await codeOf(js.createStream('wide', ['wide.*', 'wider', 'taken']))).toBe('CONFLICT');
+    expect(await streamsOf()).toEqual(['wide', 'wide', 'wide', 'taken']);
+  });
 });

@@ -328,7 +328,7 @@ test('denied lookups of a subject cause one permission violation', async () => {
   await using hosted = await hostedNats({ user: { pub: { deny: ['$JS.API.STREAM.NAMES'] } } });
   await using world = await open(hosted);
   for (const subject of 'abc')
-    await expect(world.store.jetStream!.storesSubject!(subject)).rejects.toMatchObject({ code: 'FORBIDDEN' });
+    await expect(world.store.jetStream!.streamOf(subject)).rejects.toMatchObject({ code: 'FORBIDDEN' });
   expect(world.logged.filter((line) => /Violation/.test(line))).toHaveLength(1);
 });
 

@@ -4,6 +4,7 @@ import { asTroupeError, HEADER, type Reply, statusOf } from '../../../messaging/
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
 import { letterOf, withoutFinal, withoutLetter } from '../../../messaging/outcome.ts';
 import { hasCode, orElse, type Status, TroupeError } from '../../../schemas/errors.ts';
+import type { Publication } from '../../runtime/index.ts';
 import {
   type ActorMessage,
   type EventMessage,
@@ -23,6 +24,7 @@ import { digestOfCause } from '../xstate/causes.ts';
 import { missingKind, unfitStream } from './destinations.ts';
 import { bodyOf, publishOnce } from './publisher.ts';
 import { invocationOfRun } from './runs.ts';
+import { StreamFinder } from './stream-finder.ts';
 
 /** Returns the object of a user's actor. */
 export const READ = 'actor.read';
@@ -164,11 +166,13 @@ export class Transport {
     const { world, limits, subjects } = this.host;
     const request = (subject: string, data: Uint8Array = new Uint8Array()) =>
       world.bus.request(subject, data, { timeoutMs: limits.attemptTimeoutMs });
+    const unfit = async (published: Publication) => {
+      const stream = published.stream ?? (await StreamFinder.of(world).streamOf(published.subject));
+      if (typeof stream !== 'string') return undefined;
+      return unfitStream(request, { ...published, stream }, bodyOf(published).length);
+    };
     try {
-      const error =
-        'to' in message
-          ? await missingKind(request, subjects, message.to)
-          : message.stream && (await unfitStream(request, message, bodyOf(message).length));
+      const error = await ('to' in message ? missingKind(request, subjects, message.to) : unfit(message));
       return error ? storedRefusal(error) : undefined;
     } catch {
       return undefined;

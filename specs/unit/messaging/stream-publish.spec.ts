@@ -40,14 +40,14 @@ async function publish(
   const counts = { sent: 0, lookups: 0 };
   const request = (subject: string) =>
     respond(subject === 'a' ? REPLIES[replies[counts.sent++] ?? replies.at(-1)!] : info);
-  const storesSubject = async () => {
+  const streamOf = async () => {
     counts.lookups += 1;
-    return typeof lookup === 'boolean' ? lookup : Promise.reject(REPLIES[lookup]);
+    return typeof lookup === 'boolean' ? (lookup ? 'A' : undefined) : Promise.reject(REPLIES[lookup]);
   };
   const ports = {
     clock,
     bus: { request, status: 'connected' as const },
-    jetStream: { hasElections, storesSubject },
+    jetStream: { hasElections, streamOf },
   };
   const message = { subject: 'a', data: encode(1), headers: id ? { 'Nats-Msg-Id': id } : undefined };
   const outcome = await clock.until(
