@@ -116,9 +116,8 @@ export async function connect(options: ConnectOptions = {}): Promise<DashboardCl
  * Joins a running cluster and hosts the actors of these kinds, and of no others. Replicas of the program share the
  * actors. Closing the returned client hands them over. While the cluster's hosts are down or slow, it waits.
  *
- * Errors: those of {@link connect}; `CONFLICT` when a CustomResourceDefinition already has the name of a kind, or a kind
- * belongs to another service;
- * `INVALID` when stored actors need an upgrade that a kind lacks;
+ * Errors: those of {@link connect}; `CONFLICT` when a CustomResourceDefinition already has the name of a kind, or a
+ * kind belongs to another service; `INVALID` when stored actors need an upgrade that a kind lacks;
  * `FORBIDDEN` when a credential from `troupe credential create` does not cover the kinds;
  * `SETUP` when the connection does not reach the cluster's store, as on a leaf node without `jsDomain`.
  *

@@ -5,7 +5,7 @@ import { assign, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../schemas/back-off.ts';
 import { CONTENT_FINALIZER, type Namespace } from '../../schemas/namespace.ts';
 import { effect } from '../machines/index.ts';
-import { kernelEffects, machineTypes } from '../resources/index.ts';
+import { builtInTypes, kernelEffects } from '../resources/index.ts';
 import {
   type NamespaceCondition,
   type NamespaceContent,
@@ -37,7 +37,7 @@ function withContentFinalizer(namespace: Namespace, isPresent: boolean): Namespa
 }
 
 export const namespaceMachine = setup({
-  types: machineTypes<NamespaceContext, { type: 'namespace.empty' } | NamespaceContent>(),
+  types: builtInTypes<NamespaceContext, { type: 'namespace.empty' } | NamespaceContent>(),
   actions: {
     ...kernelEffects,
     drain: effect(),

@@ -25,7 +25,7 @@ import {
 } from '../runtime/index.ts';
 import { DURABLE_RULES, eventsDueBefore, isUserEvent } from './decisions/decide-durable.ts';
 import { failureEvent } from './decisions/decide-outbox.ts';
-import { REPEAT, RETRY, type Repeat } from './decisions/decide-repair.ts';
+import { REPEAT, type Repeat } from './decisions/decide-repair.ts';
 import { withReplyReport } from './decisions/observed-calls.ts';
 import { completeDecision, decideStep } from './decisions/pipeline.ts';
 import { isReadOnly, replyTo, wantsObject } from './decisions/replies.ts';
@@ -82,7 +82,7 @@ import { IDLE, type Returned, runningCallOf } from './record/stored-call.ts';
 import { isDeferral, RECALL } from './record/stored-deferred.ts';
 import { hasFailed, needsActivation, outboxOf, wantedInvocations } from './record/stored-machine.ts';
 import { membersOf } from './record/stored-members.ts';
-import { framesOf } from './record/stored-stuck.ts';
+import { framesOf, RETRY } from './record/stored-stuck.ts';
 import { releasesIn } from './releases/kind-releases.ts';
 import { checkUnhandled, checkWrite } from './releases/mixed-steps.ts';
 import { heldVersion } from './releases/rollback.ts';

@@ -3,7 +3,7 @@
 import * as t from 'io-ts';
 import { meta } from '../../schemas/meta.ts';
 import { NodeReported } from '../../schemas/protocols/node.ts';
-import type { MachineEvent } from '../resources/index.ts';
+import type { StampedEvent } from '../resources/index.ts';
 
 /** Summary of a scheduling decision. It is stored with the pod to explain the choice of node. */
 export const SchedulingDecision = t.intersection(
@@ -131,7 +131,7 @@ export const PodEvent = new t.Type(
   t.identity,
 );
 
-export type PodEvent = MachineEvent<
+export type PodEvent = StampedEvent<
   | t.TypeOf<typeof PodEvent>
   | { readonly type: 'eviction.due' }
   | { readonly type: 'orphan.due' }

@@ -66,6 +66,7 @@ export { defineKind, type EffectsOf, type KindOptions } from './kinds/define-kin
 export { type DerivedStates, derivedStates } from './kinds/derived-states.ts';
 export {
   type ActionOf,
+  builtInTypes,
   deleteSelf,
   eventOf,
   type KernelEvent,
@@ -76,6 +77,7 @@ export {
   machineTypes,
   ownEffect,
   type RelatedChanged,
+  type StampedEvent,
   type Unstamped,
   type WithContext,
 } from './kinds/machine-types.ts';

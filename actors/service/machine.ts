@@ -7,7 +7,7 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import type { Service } from '../../schemas/service/kind.ts';
 import { effect } from '../machines/index.ts';
-import { kernelEffects, machineTypes } from '../resources/index.ts';
+import { builtInTypes, kernelEffects } from '../resources/index.ts';
 import { type Allocation, allocationsOf, withoutAllocations } from './allocations.ts';
 import type { ServiceEvent } from './events.ts';
 import type { TrackedAllocation } from './leak-detector.ts';
@@ -39,7 +39,7 @@ function isPending({ object: { spec, status }, balanced }: ServiceContext): bool
 }
 
 export const serviceMachine = setup({
-  types: machineTypes<ServiceContext, ServiceEvent>(),
+  types: builtInTypes<ServiceContext, ServiceEvent>(),
   actions: {
     ...kernelEffects,
     allocateAddress: effect<{ addresses: readonly string[]; node?: string }>(),

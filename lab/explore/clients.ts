@@ -196,8 +196,7 @@ export class Clients {
   /** Without a schema, only the machine shows whether an event has fields. A guessed value could be a false alarm. */
   #findFields(definition: DurableKind, { kind, id, event: { type } }: SendStep): void {
     const read = new Set<string>();
-    const event = { type, at: this.#run.world.clock.now() };
-    this.#probe(definition, id, () => watchingFields(event, (field) => read.add(field)));
+    this.#probe(definition, id, () => watchingFields({ type }, (field) => read.add(field)));
     if (read.size > 0) this.#run.knowledge.noteReads(`${kind}.${type}`, [...read]);
   }
 

@@ -26,8 +26,8 @@ import { WebTier } from './web-tier.ts';
  * It hands its share over on SIGTERM and on `close`.
  *
  * Errors: `BAD_REQUEST` for an invalid or unknown option; `UNAVAILABLE` if no server answers; `UNAUTHORIZED`;
- * `CONFLICT` when a kind belongs to another service; `INVALID` when stored actors need an upgrade that a kind lacks; `SETUP` when a kind needs a cluster, or
- * `directory` cannot be used.
+ * `CONFLICT` when a kind belongs to another service; `INVALID` when stored actors need an upgrade that a kind lacks;
+ * `SETUP` when a kind needs a cluster, or `directory` cannot be used.
  *
  * @example
  * ```ts

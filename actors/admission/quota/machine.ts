@@ -1,10 +1,10 @@
 // State machine of a ResourceQuota. It grants reservations that fit, and later replaces them with counted usage.
 import { assign, setup } from 'xstate';
-import { machineTypes } from '../../resources/index.ts';
+import { builtInTypes } from '../../resources/index.ts';
 import type { QuotaEvent } from './events.ts';
 import { type QuotaContext, withReservations } from './ledger.ts';
 
-export const quotaMachine = setup({ types: machineTypes<QuotaContext, QuotaEvent>() }).createMachine({
+export const quotaMachine = setup({ types: builtInTypes<QuotaContext, QuotaEvent>() }).createMachine({
   id: 'resourcequota',
   context: ({ input }) => ({ ...input, reservations: [] }),
   initial: 'enforcing',

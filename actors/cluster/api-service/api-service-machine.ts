@@ -3,7 +3,7 @@ import * as t from 'io-ts';
 import { assign, setup } from 'xstate';
 import type { APIService } from '../../../schemas/extension/api-service.ts';
 import { effect } from '../../machines/index.ts';
-import { machineTypes } from '../../resources/index.ts';
+import { builtInTypes } from '../../resources/index.ts';
 
 export const ApiServiceChecked = t.type({
   type: t.literal('apiservice.checked'),
@@ -19,7 +19,7 @@ interface Context {
 }
 
 export const apiServiceMachine = setup({
-  types: machineTypes<Context, t.TypeOf<typeof ApiServiceChecked> | { type: 'apiservice.check' }>(),
+  types: builtInTypes<Context, t.TypeOf<typeof ApiServiceChecked> | { type: 'apiservice.check' }>(),
   actions: { check: effect<undefined>() },
 }).createMachine({
   id: 'apiservice',

@@ -3,10 +3,10 @@
 import { setup } from 'xstate';
 import type { Secret } from '../../../schemas/secret.ts';
 import { effect } from '../../machines/index.ts';
-import { machineTypes } from '../../resources/index.ts';
+import { builtInTypes } from '../../resources/index.ts';
 
 export const secretMachine = setup({
-  types: machineTypes<{ object: Secret }, { type: 'token.missing' }>(),
+  types: builtInTypes<{ object: Secret }, { type: 'token.missing' }>(),
   actions: { fillToken: effect() },
 }).createMachine({
   id: 'secret',

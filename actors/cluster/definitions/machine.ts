@@ -5,7 +5,7 @@ import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
 import type { CustomResourceDefinition } from '../../../schemas/custom/definition.ts';
 import { effect } from '../../machines/index.ts';
-import { machineTypes } from '../../resources/index.ts';
+import { builtInTypes } from '../../resources/index.ts';
 
 export interface DefinitionContext {
   readonly object: CustomResourceDefinition;
@@ -34,7 +34,7 @@ function isForced({ object, isFinalizing = false }: DefinitionContext): boolean 
 }
 
 export const definitionMachine = setup({
-  types: machineTypes<DefinitionContext, { type: 'definition.drained'; isEmpty: boolean }>(),
+  types: builtInTypes<DefinitionContext, { type: 'definition.drained'; isEmpty: boolean }>(),
   actions: {
     deleteObjects: effect<{ force: boolean }>(),
     addFinalizer: assign(({ context: { object, isFinalizing } }) =>

@@ -6,7 +6,7 @@ import { DATA_LOST } from '../../../schemas/jetstream/conditions.ts';
 import type { JetStreamObject } from '../../../schemas/jetstream/kinds.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import { effect } from '../../machines/index.ts';
-import { kernelEffects, machineTypes } from '../../resources/index.ts';
+import { builtInTypes, kernelEffects } from '../../resources/index.ts';
 
 /** A condition that keeps a consumer from delivering messages, and the time since which it holds. */
 const Halt = t.type({ type: t.string, message: t.string, at: t.number });
@@ -54,7 +54,7 @@ interface Context {
 }
 
 export const jetStreamMachine = setup({
-  types: machineTypes<Context, JetStreamEvent | { type: 'sync.due' }>(),
+  types: builtInTypes<Context, JetStreamEvent | { type: 'sync.due' }>(),
   actions: {
     note: kernelEffects.note,
     sync: effect<{ last?: Report }>(),

@@ -31,6 +31,7 @@ import {
   withFields,
   withOutbox,
 } from '../record/stored-machine.ts';
+import { RETRY } from '../record/stored-stuck.ts';
 import { releasesIn } from '../releases/kind-releases.ts';
 import { ATTEMPT } from '../xstate/invoke-identity.ts';
 import { localEffect, REPORT, RESTORE_RUNS } from '../xstate/protocol.ts';
@@ -39,7 +40,6 @@ import { decisionFromStep, noChange, recommitted, storing } from './decide.ts';
 import { beforeFailure } from './decide-failures.ts';
 import type { Commit, DurableTurn } from './turn.ts';
 
-export const RETRY = 'actor.retry';
 export const CANCEL = 'actor.cancel';
 
 /** The effect whose parameters are a {@link Repeat}. */

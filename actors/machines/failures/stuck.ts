@@ -27,7 +27,7 @@ import { isOutdated } from '../lifecycle/release.ts';
 import { upgradeStep } from '../lifecycle/upgrade-record.ts';
 import { AppendTooLarge } from '../record/stored-log.ts';
 import { messageOf, outboxOf, ROOT, timerEventType, withFields } from '../record/stored-machine.ts';
-import { causeFrom, type Finding, withStuck } from '../record/stored-stuck.ts';
+import { causeFrom, type Finding, RETRY, withStuck } from '../record/stored-stuck.ts';
 import { releasesIn } from '../releases/kind-releases.ts';
 import { NotJsonError } from '../xstate/json.ts';
 import { REPORT, type ReportEvent } from '../xstate/protocol.ts';
@@ -145,6 +145,8 @@ export class StuckTracker {
           !this.recovered.has(source.name) && mayRun && (isRetrying || sameJson(before.actor.value, value))
         );
       }
+      case 'action':
+        return message.event.type !== RETRY;
       case 'outbox':
         return outboxOf(after)?.messages?.some(({ sequence }) => sequence === source.sequence) === true;
       case 'record':

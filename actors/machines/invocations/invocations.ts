@@ -25,6 +25,7 @@ import {
 import { Refusal, runningCallOf } from '../record/stored-call.ts';
 import { messageOf, ROOT, wantedInvocations } from '../record/stored-machine.ts';
 import { type Finding, noResultOf, STUCK_AFTER_MS } from '../record/stored-stuck.ts';
+import { ContextChanged } from '../xstate/actions.ts';
 import { isPromiseLogic } from '../xstate/internals.ts';
 import { ASKING_LOGIC } from '../xstate/invoke-identity.ts';
 import { type ActorReader, REPORT, type Report, type StepRuntime } from '../xstate/protocol.ts';
@@ -380,6 +381,11 @@ export class Invocations implements StepRuntime {
   run(name: string, action: () => unknown, traceparent = this.owner.actor.span?.traceparent): void {
     const onError = (error: unknown) => {
       this.warn('ActionFailed', `${name}: ${messageOf(error)}`, name, stackOf(error));
+      if (error instanceof ContextChanged)
+        this.owner.stuck.mark(
+          { type: 'action', name },
+          { reason: 'ContextChanged', name, text: `${name}: ${error.message}` },
+        );
       const span = runSpan(this.owner, { name }, traceparent);
       span?.fail(error);
       callErrorHook(this.owner, error, { type: 'action', name }, span);

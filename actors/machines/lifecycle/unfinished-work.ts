@@ -8,8 +8,8 @@ import { isPromiseLogic } from '../xstate/internals.ts';
 import { isRetryMachine } from '../xstate/invoke-identity.ts';
 
 /**
- * True for a failed machine, an `after`, a delayed send or raise, a named timer, and a handler or a promise that has no result yet.
- * A schedule and a callback do not count, since they can go on for ever.
+ * True for a failed machine, an `after`, a delayed send or raise, a named timer, and a handler or a promise that has
+ * no result yet. A schedule and a callback do not count, since they can go on for ever.
  */
 export function hasUnfinishedWork(record: ActorRecord, { handlers, stepper }: DurableDefinition): boolean {
   const { machine, deferred, deadlines } = record.actor;

@@ -9,6 +9,9 @@ import { messageOf } from './stored-machine.ts';
 /** Work that fails, or has no result, for this long makes its actor stuck. */
 export const STUCK_AFTER_MS = 5 * 60_000;
 
+/** The event with which an operator repeats failed work. */
+export const RETRY = 'actor.retry';
+
 const MAX_MESSAGE_LENGTH = 512;
 const MAX_STACK_LENGTH = 2_048;
 const MAX_FRAMES = 10;

@@ -48,12 +48,7 @@ export interface Ending {
 }
 
 /** `ended` has the machine's finished invokes and fired timers. Throws `UpgradeNeeded`. */
-export function settle(
-  member: Member,
-  comparison: Comparison,
-  ended: readonly Ending[],
-  nowMs: number,
-): void {
+export function settle(member: Member, comparison: Comparison, ended: readonly Ending[]): void {
   if (!isActive(member)) return;
   const endings = new Map<AnyEventObject, Ending>();
   const open = [...doneStates(member, comparison), ...ended].filter(
@@ -61,10 +56,10 @@ export function settle(
   );
   for (const ending of open) endings.set({ type: ending.type, ...ending.payload?.() }, ending);
   const snapshot: XSnapshot = member.actor.getSnapshot();
-  const transient = snapshot._nodes.find((node: AnyStateNode) => isTransient(node, snapshot, nowMs));
+  const transient = snapshot._nodes.find((node: AnyStateNode) => isTransient(node, snapshot));
   if (!transient && endings.size === 0) return;
   noteDataUse();
-  takeTransitions(member, endings, transient, nowMs);
+  takeTransitions(member, endings, transient);
 }
 
 /** Runs the step. `transient` is a state with an enabled `always`. Throws `UpgradeNeeded`. */
@@ -72,11 +67,10 @@ function takeTransitions(
   member: Member,
   endings: ReadonlyMap<AnyEventObject, Ending>,
   transient: AnyStateNode | undefined,
-  nowMs: number,
 ): void {
   // xstate would take an exception in the step for an error of the machine, so the first problem is thrown afterwards.
   let problem: UpgradeNeeded | undefined;
-  const trigger = watchedEvent(nowMs, (field) => {
+  const trigger = watchedEvent((field) => {
     if (field !== 'type' && transient) problem ??= readsEvent(transient);
   });
   const { machine } = member.chart!;
@@ -172,13 +166,13 @@ function transitionFor(
 }
 
 /** True if the state has an `always` that xstate would take now. */
-function isTransient({ always = [] }: AnyStateNode, snapshot: XSnapshot, nowMs: number): boolean {
+function isTransient({ always = [] }: AnyStateNode, snapshot: XSnapshot): boolean {
   const hasEffect = (transition: AnyTransitionDefinition) => !mayRestAfter(transition, snapshot);
   // If every branch up to one without a guard moves the actor, the guards do not matter.
   const fallback = always.findIndex(({ guard }) => !guard);
   if (always[fallback]?.target && always.slice(0, fallback + 1).every(hasEffect)) return true;
   // Otherwise a guard that reads the event is left to the next event.
-  const event = watchedEvent(nowMs, () => {
+  const event = watchedEvent(() => {
     throw new Error('the event is not stored');
   });
   const enabled = orElse(undefined, () => always.find((one) => passesGuard(one, snapshot, event)));
@@ -215,12 +209,12 @@ function passesGuard(
 }
 
 /** Stands for the event that entered the state, which is not stored. */
-function watchedEvent(at: number, onRead: (field: string) => void): AnyEventObject {
+function watchedEvent(onRead: (field: string) => void): AnyEventObject {
   return new Proxy<AnyEventObject>(
-    { type: UPGRADE, at },
+    { type: UPGRADE },
     {
       get(event, field) {
-        if (typeof field === 'string' && field !== 'at') onRead(field);
+        if (typeof field === 'string') onRead(field);
         return Reflect.get(event, field);
       },
     },

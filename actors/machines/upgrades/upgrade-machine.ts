@@ -65,7 +65,7 @@ export function upgradeMachine(stepper: MachineStepper, stored: State, upgrade: 
       return { member, machine, ended, added: addInvokes(member, machine) };
     });
     if (!upgrade.skipsSettling)
-      for (const { member, machine, ended } of prepared) settle(member, machine, ended, nowMs);
+      for (const { member, machine, ended } of prepared) settle(member, machine, ended);
     if (finished.length > 0 || prepared.some(({ added }) => added.length > 0)) noteDataUse();
     // As in xstate, the invoke of a state that is left at once does not start.
     for (const { member, added } of prepared)

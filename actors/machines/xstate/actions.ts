@@ -88,10 +88,35 @@ export class Actions {
   }
 }
 
-/** Throws if the action modifies the context, which has been stored by then. */
-function runUnchanged(context: unknown, action: () => unknown): unknown {
+/** An action has changed the context in place. */
+export class ContextChanged extends Error {}
+
+/** The actions of a step share their context, and only the first one that finds a change is reported. */
+const changedContexts = new WeakSet<object>();
+
+/** Fails if the action modifies the context, which has been stored by then. */
+function runUnchanged(context: object, action: () => unknown): unknown {
   const before = textIfJson(context);
-  const result = action();
-  if (textIfJson(context) === before) return result;
-  throw new Error('it modified the context after the commit, so the change is lost; use assign()');
+  const check = (cause?: unknown) => {
+    if (textIfJson(context) === before || changedContexts.has(context)) return;
+    changedContexts.add(context);
+    throw new ContextChanged('it modified the context, and that change is not stored; use assign()', {
+      cause,
+    });
+  };
+  const fail = (error: unknown) => {
+    check(error);
+    throw error;
+  };
+  let result: unknown;
+  try {
+    result = action();
+  } catch (error) {
+    fail(error);
+  }
+  const settled = result instanceof Promise ? result.then(() => check(), fail) : result;
+  // The next check can throw, and then nothing waits for the promise.
+  if (settled instanceof Promise) settled.catch(() => {});
+  check();
+  return settled;
 }

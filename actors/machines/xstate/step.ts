@@ -76,7 +76,7 @@ export interface KindLimits {
   maxRecordBytes?(): number;
 }
 
-/** The steps of one kind's machine. `nowMs` becomes the `at` of the event. */
+/** The steps of one kind's machine. `nowMs` is the `at` of a built-in kind's event, and `stepTime()` for a user's. */
 export interface Steps {
   start(input: unknown, nowMs?: number, id?: string, origin?: StepOrigin): Step;
   step(state: State, event: AnyEventObject, nowMs?: number, origin?: StepOrigin): Step;

@@ -184,7 +184,7 @@ export class System {
           event,
           event?.type === PUBLISH ? undefined : this.named()?.message(target, event?.type),
         );
-      else if (actor && !isStopped(actor)) actor._send(to === ROOT ? this.stamped(event) : event);
+      else if (actor && !isStopped(actor)) actor._send(event);
     }
   }
 
@@ -210,15 +210,6 @@ export class System {
       this.fail(error);
       throw error;
     }
-  }
-
-  /** Adds the time. For an ordinary machine it is not enumerable, so a copy of the event equals what was sent. */
-  private stamped(event: AnyEventObject): AnyEventObject {
-    if (this.nowMs === undefined || event.at !== undefined) return event;
-    const at = { value: this.nowMs, enumerable: this.options.hasObject, writable: true };
-    // A copy would lose the `dueAt` of a schedule, which is not enumerable.
-    const dueAt = Object.getOwnPropertyDescriptor(event, 'dueAt');
-    return Object.defineProperties({ ...event }, dueAt?.enumerable === false ? { at, dueAt } : { at });
   }
 
   private rootContext(context: Readonly<Record<string, unknown>>): unknown {

@@ -34,8 +34,11 @@ export type KernelEvent =
   | OutboxFailed
   | { readonly type: 'child.quarantined'; readonly child: string; readonly message: string };
 
-/** An event as a machine receives it. `at` is the time of the step, in epoch milliseconds. */
-export type MachineEvent<Event> = (Event | KernelEvent) & { readonly at: number };
+/** An event as a machine receives it. */
+export type MachineEvent<Event> = Event | KernelEvent;
+
+/** The same for a built-in kind. `at` is the time of the step, in epoch milliseconds. */
+export type StampedEvent<Event> = MachineEvent<Event> & { readonly at: number };
 
 /** Each event of a union as its sender writes it, without `at`. */
 export type Unstamped<Event> = Event extends unknown ? Omit<Event, 'at'> : never;
@@ -54,6 +57,19 @@ export function machineTypes<
   Event extends { readonly type: string } = never,
 >(): MachineTypes<Context, Event> {
   return {} as MachineTypes<Context, Event>;
+}
+
+type BuiltInTypes<Context extends { readonly object: unknown }, Event> = Omit<
+  MachineTypes<Context, Event>,
+  'events'
+> & { readonly events: StampedEvent<Event> };
+
+/** As {@link machineTypes}, for a built-in kind. */
+export function builtInTypes<
+  Context extends { readonly object: unknown },
+  Event extends { readonly type: string } = never,
+>(): BuiltInTypes<Context, Event> {
+  return {} as BuiltInTypes<Context, Event>;
 }
 
 /** Effects that the kernel implements. */

@@ -21,42 +21,20 @@ export function eventDecoderFor(options: Options): Decode {
     // The decision refuses it unless Troupe has sent it.
     if (options.presence && isPresenceEvent(options, (json as AnyEventObject)?.type))
       return json as AnyEventObject;
-    const [given, event] = decodeValues(json, decode);
-    return options.spec && event.at !== undefined && !declaresTime(given, decode)
-      ? withoutTime(event)
-      : event;
+    return decodeValues(json, decode);
   };
 }
 
-/** Returns the value that the codec accepted, and its output. */
-function decodeValues(json: unknown, decode: Decode): [given: AnyEventObject, event: AnyEventObject] {
+function decodeValues(json: unknown, decode: Decode): AnyEventObject {
   const given = withValues(json as AnyEventObject);
   try {
-    return [given, decode(given)];
+    return decode(given);
   } catch (error) {
     // A codec can describe the JSON of an event, such as a timestamp that it turns into a Date.
-    const plain = given === json ? undefined : plainJson(given);
-    const event = plain && tryDecode(plain, decode);
+    const event = given === json ? undefined : orElse(undefined, () => decode(plainJson(given)));
     if (!event) throw error;
-    return [plain, event];
+    return event;
   }
-}
-
-/** A codec that declares `at` accepts this event, and then checks the field or keeps it while it strips others. */
-function declaresTime(event: AnyEventObject, decode: Decode): boolean {
-  if (!tryDecode(event, decode)) return false;
-  const probed = tryDecode({ ...event, at: { undeclared: true } }, decode);
-  if (!probed || (probed.at !== undefined && !probed.at?.undeclared)) return true;
-  return probed.at !== undefined && !tryDecode({ ...event, $undeclared: true }, decode)?.$undeclared;
-}
-
-function tryDecode(value: unknown, decode: Decode): AnyEventObject | undefined {
-  return orElse(undefined, () => decode(value));
-}
-
-/** The step gives its own time to an event without `at`. */
-function withoutTime({ at: _sent, ...event }: AnyEventObject): AnyEventObject {
-  return event;
 }
 
 function codecOf({ kind, spec, events }: Options): Decode {

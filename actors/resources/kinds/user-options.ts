@@ -68,16 +68,14 @@ type OwnContext<Spec, M extends AnyStateMachine> = Spec extends Codec
   ? Omit<ContextFrom<M>, 'object'>
   : ContextFrom<M>;
 
-type WithoutTime<Event> = Event extends { readonly at: number } ? Omit<Event, 'at'> : Event;
-
 /** An event of a machine that declares none. */
 type UntypedEvent = { readonly type: string; readonly [field: string]: unknown };
 
-/** The events that a machine takes from senders. Those of `machineTypes` have an `at`, which the kernel sets. */
+/** The events that a machine takes from senders. */
 export type EventOfMachine<M extends AnyStateMachine> = string extends EventFromLogic<M>['type']
   ? UntypedEvent
   : 'object.created' extends EventFromLogic<M>['type']
-    ? WithoutTime<Exclude<EventFromLogic<M>, Pick<KernelEvent, 'type'>>>
+    ? Exclude<EventFromLogic<M>, Pick<KernelEvent, 'type'>>
     : Exclude<EventFromLogic<M>, { readonly type: 'outbox.failed' }>;
 
 /** The events that a kind without `events` accepts. */
@@ -108,7 +106,7 @@ export type UserEffects<M extends AnyStateMachine, Own> = {
     params: Action['params'],
     scope: UserScope<Own>,
     // biome-ignore lint/suspicious/noConfusingVoidType: an async function without a return has this type.
-  ) => Promise<WithoutTime<EventFromLogic<M>> | undefined | void>;
+  ) => Promise<EventFromLogic<M> | undefined | void>;
 };
 
 /** What the functions among the options receive. */

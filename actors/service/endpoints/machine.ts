@@ -1,6 +1,6 @@
 // State machine of an Endpoint set. It lists the pods that its Service selects, and publishes them as EndpointSlices.
 import { enqueueActions, setup } from 'xstate';
-import { derivedStates, kernelEffects, machineTypes } from '../../resources/index.ts';
+import { builtInTypes, derivedStates, kernelEffects } from '../../resources/index.ts';
 import { type BackendsObserved, type EndpointsContext, planEndpoints } from './plan.ts';
 
 function hasReadyAddresses({ object: { subsets = [] } }: EndpointsContext): boolean {
@@ -14,7 +14,7 @@ const states = derivedStates<EndpointsContext>()([
 ]);
 
 export const endpointsMachine = setup({
-  types: machineTypes<EndpointsContext, BackendsObserved>(),
+  types: builtInTypes<EndpointsContext, BackendsObserved>(),
   actions: kernelEffects,
   guards: states.guards,
 }).createMachine({

@@ -5,7 +5,7 @@ import type { RepairResult } from '../../../messaging/actor-operations.ts';
 import { type BulkCounts, type BulkOperation, NO_COUNTS } from '../../../schemas/bulk-operation.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
 import { effect } from '../../machines/index.ts';
-import { kernelEffects, machineTypes } from '../../resources/index.ts';
+import { builtInTypes, kernelEffects } from '../../resources/index.ts';
 
 /** A selected actor, or a dead letter that has no receiver. */
 export interface Selected {
@@ -90,7 +90,7 @@ export function afterInterruption(progress: Progress): Progress {
 const START: Progress = { steps: 0, nextAt: 0, counts: NO_COUNTS, cursor: '', messagesTaken: 0, batch: [] };
 
 export const bulkMachine = setup({
-  types: machineTypes<Context, BulkEvent>(),
+  types: builtInTypes<Context, BulkEvent>(),
   actions: { note: kernelEffects.note, step: effect<{ progress: Progress }>() },
 }).createMachine({
   id: 'bulk',

@@ -3,7 +3,7 @@
 import type { AttachAnswer, VolumeAttach } from '../../../schemas/protocols/volume.ts';
 import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
 import type { MachineRecord, State } from '../../machines/index.ts';
-import type { MachineEvent, Unstamped } from '../../resources/index.ts';
+import type { StampedEvent, Unstamped } from '../../resources/index.ts';
 import { attacherAnswer } from './attacher.ts';
 import { attachRefusal } from './attachments.ts';
 import type { VolumeClaimAnswer, VolumeEvent } from './events.ts';
@@ -24,7 +24,7 @@ export function volumeStatus({ value, context }: State<VolumeContext>): Record<s
 
 /** `after` is the context after the event was processed. */
 export function volumeReply(
-  event: Unstamped<MachineEvent<VolumeEvent>>,
+  event: Unstamped<StampedEvent<VolumeEvent>>,
   { object, actor }: MachineRecord<VolumeContext>,
   after: VolumeContext,
 ) {

@@ -1,7 +1,7 @@
 // Builds the status of a VolumeSnapshotContent, and its reply to a bind request. Pure.
 
 import type { MachineRecord, State } from '../../machines/index.ts';
-import type { MachineEvent, Unstamped } from '../../resources/index.ts';
+import type { StampedEvent, Unstamped } from '../../resources/index.ts';
 import type { ContentClaimAnswer, ContentEvent } from './events.ts';
 import { type ContentContext, contentBindRefusal, contentSpecOf } from './machine.ts';
 
@@ -21,7 +21,7 @@ export function contentStatus({ context }: State<ContentContext>): Record<string
 
 /** `after` is the context after the event was processed. */
 export function contentReply(
-  event: Unstamped<MachineEvent<ContentEvent>>,
+  event: Unstamped<StampedEvent<ContentEvent>>,
   { object }: MachineRecord<ContentContext>,
   after: ContentContext,
 ) {

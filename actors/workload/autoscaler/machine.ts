@@ -5,7 +5,7 @@ import type { AutoscalerStatus } from '../../../schemas/autoscaler/spec.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { effect } from '../../machines/index.ts';
-import { kernelEffects, machineTypes } from '../../resources/index.ts';
+import { builtInTypes, kernelEffects } from '../../resources/index.ts';
 import { withChange } from './behavior.ts';
 import type { AutoscalerEvent, Failure, Rescale } from './events.ts';
 import { type AutoscalerContext, planAutoscale, withConditions } from './plan.ts';
@@ -19,7 +19,7 @@ function unableToScale(
 }
 
 export const autoscalerMachine = setup({
-  types: machineTypes<AutoscalerContext, AutoscalerEvent>(),
+  types: builtInTypes<AutoscalerContext, AutoscalerEvent>(),
   actions: { note: kernelEffects.note, measure: effect(), rescale: effect<Rescale>() },
 }).createMachine({
   id: 'horizontalpodautoscaler',

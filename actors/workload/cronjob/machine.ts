@@ -3,7 +3,7 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import { neverFires } from '../../../schemas/workload/schedule.ts';
 import { effect } from '../../machines/index.ts';
-import { kernelEffects, machineTypes } from '../../resources/index.ts';
+import { builtInTypes, kernelEffects } from '../../resources/index.ts';
 import { derivedStates, pendingWrites, recordRefusal, setDeadline } from '../toolkit.ts';
 import type { CronEvent } from './events.ts';
 import { type CronContext, endedJobEvents, needsCronUpdate, nextScheduleTime, planCronJob } from './plan.ts';
@@ -25,7 +25,7 @@ const writes = pendingWrites(states, 'syncing', {
 });
 
 export const cronJobMachine = setup({
-  types: machineTypes<CronContext, CronEvent>(),
+  types: builtInTypes<CronContext, CronEvent>(),
   actions: {
     ...kernelEffects,
     createJob: effect<Pick<CronContext, 'jobToCreate' | 'lastScheduledAt'>>(),

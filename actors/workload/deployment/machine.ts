@@ -5,7 +5,7 @@ import { assign, enqueueActions, setup } from 'xstate';
 import { findCondition } from '../../../schemas/conditions.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import { effect } from '../../machines/index.ts';
-import { derivedStates, kernelEffects, machineTypes } from '../../resources/index.ts';
+import { builtInTypes, derivedStates, kernelEffects } from '../../resources/index.ts';
 import { recordRefusal } from '../back-off.ts';
 import { setDeadline } from '../deadline.ts';
 import { pendingWrites } from '../pending-writes.ts';
@@ -108,7 +108,7 @@ function verdictEffects(before: Trial | undefined, after: Trial | undefined, rep
 }
 
 export const deploymentMachine = setup({
-  types: machineTypes<DeploymentContext, DeploymentEvent>(),
+  types: builtInTypes<DeploymentContext, DeploymentEvent>(),
   actions: {
     ...kernelEffects,
     restartPods: effect<{ digest: string }>(),

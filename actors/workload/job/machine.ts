@@ -3,7 +3,7 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import { withGeneratedSelector } from '../../../schemas/workload/job.ts';
 import { effect } from '../../machines/index.ts';
-import { derivedStates, kernelEffects, machineTypes } from '../../resources/index.ts';
+import { builtInTypes, derivedStates, kernelEffects } from '../../resources/index.ts';
 import { retryDelayMs } from '../back-off.ts';
 import { REPEAT_MS } from '../batches.ts';
 import { setDeadline } from '../deadline.ts';
@@ -42,7 +42,7 @@ const writes = pendingWrites(states, 'scaling', {
 });
 
 export const jobMachine = setup({
-  types: machineTypes<JobContext, JobEvent>(),
+  types: builtInTypes<JobContext, JobEvent>(),
   actions: {
     ...kernelEffects,
     createPods: effect<{ pods: Readonly<Record<string, TrackedPod>> }>(),

@@ -2,7 +2,7 @@
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { effect } from '../../machines/index.ts';
-import { derivedStates, kernelEffects, machineTypes } from '../../resources/index.ts';
+import { builtInTypes, derivedStates, kernelEffects } from '../../resources/index.ts';
 import { retryDelayMs } from '../back-off.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import type { SetEvent } from './events.ts';
@@ -30,7 +30,7 @@ const writes = pendingWrites(states, 'scaling', {
 });
 
 export const replicaSetMachine = setup({
-  types: machineTypes<SetContext, SetEvent>(),
+  types: builtInTypes<SetContext, SetEvent>(),
   actions: {
     ...kernelEffects,
     createPods: effect<{ names: readonly string[] }>(),

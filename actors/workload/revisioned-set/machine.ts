@@ -3,7 +3,7 @@
 
 import { type AnyStateMachine, enqueueActions, setup } from 'xstate';
 import { effect } from '../../machines/index.ts';
-import { derivedStates, kernelEffects, machineTypes, type WithContext } from '../../resources/index.ts';
+import { builtInTypes, derivedStates, kernelEffects, type WithContext } from '../../resources/index.ts';
 import { recordRefusal } from '../back-off.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import { addedEntries } from '../pods.ts';
@@ -37,7 +37,7 @@ function statesOf(strategy: ControllerStrategy) {
 
 function setupFor(strategy: ControllerStrategy) {
   return setup({
-    types: machineTypes<ControllerContext, ControllerEvent>(),
+    types: builtInTypes<ControllerContext, ControllerEvent>(),
     actions: {
       ...kernelEffects,
       restartPods: effect<{ digest: string }>(),

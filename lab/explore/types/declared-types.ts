@@ -83,9 +83,9 @@ function eventOf(variants: readonly Derived[], isHandler: boolean): Derived {
   if (reason) return reason;
   if (isHandler && !(variants[0] as Schema).properties?.input) return 'its input has no declared type';
   const anyOf = (variants as Schema[]).map(({ properties = {}, required }): Schema => {
-    // The runtime adds the time of a step as `at`, and the other fields of a call.
-    const fields = Object.entries(properties).filter(([name, { type }]) =>
-      isHandler ? name === 'input' : name !== 'type' && !(name === 'at' && type === 'number'),
+    // The runtime adds the other fields of a call.
+    const fields = Object.entries(properties).filter(([name]) =>
+      isHandler ? name === 'input' : name !== 'type',
     );
     return {
       type: 'object',

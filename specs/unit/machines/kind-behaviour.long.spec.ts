@@ -125,7 +125,7 @@ const SAMPLES: Sample[] = [
   },
   {
     title: "an event's own `at`",
-    expected: 'number',
+    expected: 'string',
     chart: { on: { set: keep(({ at }) => typeof at) } },
     options: { spec: z.object({}), createOnMessage: true },
     run: (actor) => actor.ask({ type: 'set', at: 'noon' }),

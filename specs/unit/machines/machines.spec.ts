@@ -65,16 +65,15 @@ test("a client's data that looks like a stored actor ref stays data", async () =
   expect((await status()).context.text).toBe(JSON.stringify(data));
 });
 
-test("an event's own `at` is kept, and an ordinary machine's events gain no visible field", async () => {
-  const { host, send, status } = await MachineHost.of(onGo(keep));
-  const at = host.clock.now();
+test('an event gains no field, and keeps its own `at`', async () => {
+  const { send, status } = await MachineHost.of(onGo(keep));
   await send({ type: 'go' });
-  expect((await status()).context).toEqual({ event: { type: 'go' }, at });
+  expect((await status()).context).toEqual({ event: { type: 'go' } });
   await send({ type: 'go', at: 'home' });
   expect((await status()).context.at).toBe('home');
 });
 
-test('with a spec, events have `at`, and the input has the spec', async () => {
+test('with a spec, the same holds, and the input has the spec', async () => {
   const machine = createMachine({
     context: ({ input }: any) => ({ size: 0, ...input, twice: 2 * input.size }),
     on: { go: { actions: keep } },
@@ -82,11 +81,10 @@ test('with a spec, events have `at`, and the input has the spec', async () => {
   const status = ({ context: { object, ...rest } }: any) => rest;
   const options = { spec: t.type({ size: t.number }), events: t.type({ type: t.string }), status };
   const kind = await MachineHost.of(machine, options, { size: 4 });
-  const at = kind.host.clock.now();
   await kind.send({ type: 'go' });
-  expect(await kind.status()).toEqual({ size: 4, twice: 8, event: { type: 'go', at }, at });
+  expect(await kind.status()).toEqual({ size: 4, twice: 8, event: { type: 'go' } });
   await kind.send({ type: 'go', at: 'home' });
-  expect((await kind.status()).at).toBeGreaterThan(at);
+  expect((await kind.status()).at).toBe('home');
 });
 
 test('timers keep their payload across a crash, also with the same ID, and a client cannot fire one', async () => {
@@ -131,11 +129,44 @@ test('an action that throws, rejects or modifies the context is reported, and it
   await send({ type: 'go' });
   await send({ type: 'other' });
   expect((await host.warnings()).sort()).toEqual([
-    expect.stringMatching(/^ActionFailed: modifier: it modified the context .* use assign\(\)/),
+    expect.stringMatching(/^ActionFailed: modifier: it modified the context.* use assign\(\)/),
     'ActionFailed: rejecter: offline',
     expect.stringMatching(/^ActionFailed: thrower: /),
   ]);
   expect((await status()).context).toEqual({ n: 1 });
+});
+
+test.each([
+  ['at once', ({ context }: any) => context.items.push(1)],
+  ['after an await', ({ context }: any) => Promise.resolve().then(() => context.items.push(1))],
+  ['before an await', ({ context }: any) => context.items.push(1) && Promise.reject(new Error('offline'))],
+  ['before it throws', ({ context }: any) => context.items.push(1) && JSON.parse('{')],
+  [
+    'before it rejects',
+    ({ context }: any) => Promise.resolve().then(() => context.items.push(1) && JSON.parse('{')),
+  ],
+])('an action that changes the context %s makes its actor stuck until a retry', async (_, add) => {
+  const count = assign({ n: ({ context }: any) => context.n + 1 });
+  const on = { go: { actions: 'add' }, count: { actions: [count, async () => {}, () => JSON.parse('{')] } };
+  const machine = createMachine({ context: { items: [], n: 0 }, on } as any, { actions: { add } });
+  const { host, actor, send, status } = await MachineHost.of(machine);
+  const listed = () => host.run(host.api.failures());
+  await send({ type: 'count' });
+  expect(await listed()).toEqual([]);
+  await send({ type: 'go' });
+  await send({ type: 'count' });
+  await host.crash();
+  expect(await listed()).toMatchObject([{ sort: 'stuck', actors: 1 }]);
+  expect((await status()).conditions).toMatchObject([
+    {
+      type: 'Stuck',
+      reason: 'ContextChanged',
+      name: 'add',
+      message: expect.stringContaining('use assign()'),
+    },
+  ]);
+  await host.run(actor.retry());
+  expect([await listed(), (await status()).context]).toEqual([[], { items: [], n: 2 }]);
 });
 
 test('each emitted event is a fact with an ID of its own, also among the stored facts', async () => {

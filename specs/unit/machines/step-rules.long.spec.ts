@@ -1,42 +1,12 @@
-// The rules that hold with any `spec`: the time of the step, NaN, slow effects, and queries that start an actor.
+// The rules that hold with any `spec`: NaN, slow effects, and queries that start an actor.
 import * as t from 'io-ts';
 import { assign, cancel, createMachine, fromPromise, raise } from 'xstate';
 import { defineKind } from '../../../index.ts';
 import { MachineHost } from '../../support/machine-host.ts';
 
 const spec = t.type({});
-const keepTime = { actions: assign({ at: ({ event }: any) => event.at }) };
 const status = ({ value, context: { object: _, ...context } }: any) => ({ phase: value, ...context });
 const anything = { '~standard': { version: 1, vendor: 'spec', validate: (value: unknown) => ({ value }) } };
-
-test('with a spec, `at` is the time of the step unless the event declares it', async () => {
-  const events = t.union([
-    t.type({ type: t.literal('bid') }),
-    t.type({ type: t.literal('read'), at: t.number }),
-  ]);
-  const on = { bid: keepTime, read: keepTime, work: '.working', worked: keepTime };
-  const states = { idle: {}, working: { entry: 'work' } };
-  const effects = { work: async () => ({ type: 'worked', at: 1 }) };
-  const times = async (options: object, types: string[]) => {
-    const kind = await MachineHost.of(createMachine({ context: {}, on, initial: 'idle', states }), {
-      status,
-      effects,
-      ...options,
-    });
-    const found = [];
-    for (const type of types) {
-      const sentAt = kind.host.clock.now();
-      await kind.send({ type, at: 1 });
-      const { at } = await kind.status();
-      found.push(at >= sentAt ? 'step' : at);
-    }
-    return found;
-  };
-  const all = t.union([events, t.type({ type: t.literal('work') })]);
-  expect(await times({ spec, events: all }, ['bid', 'read', 'work'])).toEqual(['step', 1, 1]);
-  expect(await times({ spec: anything }, ['bid', 'work'])).toEqual(['step', 1]);
-  expect(await times({}, ['bid'])).toEqual([1]);
-});
 
 test('a client cannot send the result of an effect to a kind with an io-ts spec and no events', async () => {
   const machine = createMachine({

@@ -24,7 +24,7 @@ const machine = setup({ actors: { clerk } }).createMachine({
   },
 });
 
-test('every part of a step has its time, and a sender can set only `at`', async () => {
+test('every part of a step has its time, which a sender cannot set', async () => {
   const Auction = defineKind({ kind: 'Auction', machine, status: ({ context }) => context });
   await using app = await serve({ kinds: [Auction], time: 'virtual' });
   const auction = app.actor(Auction, 'a');

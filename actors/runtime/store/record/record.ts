@@ -399,7 +399,7 @@ export interface Publication {
    * drops duplicates. You can set your own.
    */
   readonly headers?: Headers;
-  /** This JetStream stream must acknowledge the message. By default, it need only reach the NATS server. */
+  /** The message fails unless this JetStream stream has its subject. By default, any stream may have it, or none. */
   readonly stream?: string;
 }
 
@@ -482,6 +482,7 @@ export interface StuckCause {
   readonly since: string;
   readonly reason:
     | 'StepFailed'
+    | 'ContextChanged'
     | 'NotStorable'
     | 'TooLarge'
     | 'Refused'
@@ -508,6 +509,8 @@ export type StuckSource =
   | { readonly type: 'attempts'; readonly ref: number }
   /** The entry effect with this name. */
   | { readonly type: 'effect'; readonly name: string }
+  /** The action with this name, which has changed the context in place. Only a `retry` ends this cause. */
+  | { readonly type: 'action'; readonly name: string }
   /** The message with this number in the outbox. */
   | { readonly type: 'outbox'; readonly sequence: number }
   /** The stored state itself. */
