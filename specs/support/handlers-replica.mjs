@@ -21,7 +21,7 @@ const kinds = {
   Plain: defineHandlers({ kind: 'Plain', ...shared, requestIds: { retention: '1h' } }),
   Retried: defineHandlers({ kind: 'Retried', ...shared, retry: { timeoutMs: 600_000 } }),
 };
-const app = await serve({ nats, kinds: Object.values(kinds) });
+const app = await serve({ nats, kinds: Object.values(kinds), drain: 0 });
 const methods = {
   add: (kind, id, input, requestId) => kinds[kind].of(app, id).add(input, { requestId }),
   send: (kind, id) => app.actor(kinds[kind], id).send({ type: 'add', input: {} }),

@@ -39,5 +39,5 @@ const Worker = defineKind({
   },
 });
 
-const app = await serve({ nats, kinds: [Counter, Hub, Worker] });
+const app = await serve({ nats, kinds: [Counter, Hub, Worker], drain: 0 });
 for (const kind of [Hub, Worker]) await app.actor(kind, 'a').send({ type: 'run' }, { requestId: 'run' });

@@ -44,7 +44,7 @@ const Payer = defineKind({
   machine: createMachine({ context: { replies: 0 }, invoke, on: { poke: {} } }, { actors }),
 });
 
-const app = await serve({ nats, kinds: [Payer, Gate] });
+const app = await serve({ nats, kinds: [Payer, Gate], drain: 0 });
 if (mode === 'register') {
   await app.close();
   await new Promise(() => process.stdout.write('{}', () => process.exit(0)));

@@ -46,7 +46,7 @@ test.each([
   ['the newer nats-server', newerServer],
 ])('serve leaves nothing on %s', async (_name, environment) => {
   await using server = await userNats(JETSTREAM, {}, environment);
-  const options = { nats: server.url, kinds: ERASURE_KINDS, factRetention: {}, logger };
+  const options = { nats: server.url, kinds: ERASURE_KINDS, factRetention: {}, logger, drain: 0 };
   await using first = await serve(options);
   await using second = await serve(options);
   const connection = await dial({ servers: server.url });
@@ -106,7 +106,11 @@ test('a service with a limited credential erases once RBAC allows it, and report
   const search = (text: string) =>
     subjectsWith((subject, data) => cluster.nats.bus.request(subject, data, { timeoutMs: 5_000 }), text);
   {
-    await using service = await hostKinds({ definitions: [...ERASURE_KINDS, noteKind('old')], contextFile });
+    await using service = await hostKinds({
+      definitions: [...ERASURE_KINDS, noteKind('old')],
+      contextFile,
+      drain: 0,
+    });
     await Promise.all([leaveTraces(service, 'ann', TEXT), leaveTraces(service, 'bob', KEPT)]);
     await untilDeadLetters(cluster.client);
     await expect(eraseBoth(service, 'ann')).rejects.toThrow('cannot create resource "persons/erase"');

@@ -49,7 +49,7 @@ test.each(['this', '0.4.0'])(
       machine: createMachine({ initial: 'free', states }),
       publicProgress: true,
     });
-    const options = { nats: { servers, creds }, cluster: 'dev', kinds: [Seat], logger: SILENT };
+    const options = { nats: { servers, creds }, cluster: 'dev', kinds: [Seat], logger: SILENT, drain: 0 };
     await using first = await serve(options);
     await using second = await serve(options);
     const site = siteOf(...[first, second].map((app) => app.handler({ authorize: () => true })));

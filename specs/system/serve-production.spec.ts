@@ -57,7 +57,7 @@ test('stored facts are replayed', async () => {
   expect((await facts.next()).value.subject).toMatch(/counters.*a$/);
 });
 
-test('hostKinds passes an exception to onError, and waits for a handler with drain', async () => {
+test('hostKinds passes an exception to onError, and waits for a handler', async () => {
   const [bug, onError] = [new TypeError('a bug'), jest.fn()];
   const work = jest.fn(async ({ signal }: { signal: AbortSignal }) => {
     await new Promise((resolve) => setTimeout(resolve, 4_000));
@@ -74,7 +74,6 @@ test('hostKinds passes an exception to onError, and waits for a handler with dra
     ...nats,
     cluster: 'hosted',
     definitions: [Job],
-    drain: '1m',
     onError,
   });
   await expect(Job.of(service, 'a').fail()).rejects.toThrow('a bug');

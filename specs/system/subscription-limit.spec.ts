@@ -182,6 +182,7 @@ test.each([
   const options = {
     nats: nats.url,
     kinds,
+    drain: 0,
     logger: { ...SILENT, error: (...line: unknown[]) => void errors.push(line) },
   };
   await using app = await serve(options);

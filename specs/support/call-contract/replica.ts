@@ -36,7 +36,7 @@ const COMMANDS: Record<string, (input: any) => unknown> = {
       publish(subject, data, options);
     };
     const logger = { debug() {}, info() {}, warn() {}, error() {} };
-    app = await serve({ nats: connection, name: replica, kinds: Object.values(kinds), logger });
+    app = await serve({ nats: connection, name: replica, kinds: Object.values(kinds), logger, drain: 0 });
     return true;
   },
   lose: (given: Losses) => (losses = given),

@@ -82,7 +82,7 @@ export class Round {
     const kinds = [...Object.values(this.kinds), this.Asker, this.Relay];
     const streams = { PAYMENTS: ['payments.>'] };
     this.natsUrl = nats;
-    this.peer = this.#keep(await serve({ nats, name: 'peer', kinds, streams, logger }), close);
+    this.peer = this.#keep(await serve({ nats, name: 'peer', kinds, streams, logger, drain: 0 }), close);
     this.url = await this.#listen(this.peer);
     this.web = this.#keep(await connectApp({ nats, kinds, logger }), close);
     this.webUrl = await this.#listen(this.web);
