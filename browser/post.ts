@@ -25,7 +25,7 @@ export class Post {
 
   constructor(endpoint: Endpoint, event: unknown, onQueries: (queries: readonly unknown[]) => void) {
     this.#endpoint = endpoint;
-    this.#body = JSON.stringify(event);
+    this.#body = JSON.stringify(event, checkedValue);
     this.#onQueries = onQueries;
   }
 
@@ -95,4 +95,16 @@ export class Post {
     }
     return answer;
   }
+}
+
+/** Refuses a value that JSON would empty. One with `toJSON`, such as a Date, is sent in that form. */
+function checkedValue(key: string, value: unknown): unknown {
+  const isLost =
+    typeof value === 'object'
+      ? value &&
+        !Array.isArray(value) &&
+        Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype)
+      : typeof value === 'function' || (typeof value === 'number' && !Number.isFinite(value));
+  if (!isLost) return value;
+  throw new RemoteError(0, { code: 'BAD_REQUEST', message: `the field "${key}" cannot be sent as JSON` });
 }

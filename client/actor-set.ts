@@ -1,7 +1,8 @@
 // A typed handle on the actors that a selector or a cause selects. Each of its methods runs a BulkOperation.
 import type { ActorEdit } from '../messaging/actor-operations.ts';
 import { type BulkVerb, MAX_RATE } from '../schemas/bulk-operation.ts';
-import { eventJson, taggedJson } from '../schemas/custom/tagged-values.ts';
+import { eventJson } from '../schemas/custom/tagged-values.ts';
+import { TroupeError } from '../schemas/errors.ts';
 import type { Kind } from '../schemas/kind.ts';
 import { checkArgument, fields, integer, must, ofType, refuse, text } from '../schemas/options.ts';
 import {
@@ -68,9 +69,9 @@ export const BULK_OPTIONS = fields<BulkOptions>({
 });
 
 /**
- * Each method applies the method of `ActorRef` with that name once to each selected actor, and resolves at the end,
- * also if it failed for some: check `phase`. The operation is stored, so it goes on if this process or a replica exits.
- * Errors: `BAD_REQUEST`, `INVALID`, `FORBIDDEN`.
+ * Each method applies the method of `ActorRef` with that name once to each selected actor, and resolves at the end.
+ * The operation is stored, so it goes on if this process or a replica exits. Errors: `CONFLICT` if it has failed for
+ * any actor, with its last progress in the error's `result`; `BAD_REQUEST`, `INVALID`, `FORBIDDEN`.
  */
 export class ActorSet<Event, State extends string = string> {
   readonly #requester: Requester;
@@ -91,44 +92,57 @@ export class ActorSet<Event, State extends string = string> {
 
   /** Continues failed work, and redelivers dead letters in their order, also to actors that do not exist yet. */
   retry(options?: BulkOptions): Promise<BulkProgress> {
-    return this.run('retry', options);
+    return this.#apply('retry', options);
   }
 
   /** Gives failed work up. */
   cancel(options?: BulkOptions): Promise<BulkProgress> {
-    return this.run('cancel', options);
+    return this.#apply('cancel', options);
   }
 
   async edit(edit: Omit<ActorEdit<State>, 'revision'>, options?: BulkOptions): Promise<BulkProgress> {
-    return this.run('edit', options, taggedJson(edit));
+    return this.#apply('edit', options, eventJson(edit, 'edit'));
   }
 
   /** An actor whose state does not handle the event counts as `unchanged`, and a call that throws as `failed`. */
   async send(event: Event, options?: BulkOptions): Promise<BulkProgress> {
-    return this.run('send', options, eventJson(event));
+    return this.#apply('send', options, eventJson(event));
   }
 
   pause(options?: BulkOptions): Promise<BulkProgress> {
-    return this.run('pause', options);
+    return this.#apply('pause', options);
   }
 
   resume(options?: BulkOptions): Promise<BulkProgress> {
-    return this.run('resume', options);
+    return this.#apply('resume', options);
   }
 
   delete(options?: BulkOptions): Promise<BulkProgress> {
-    return this.run('delete', options);
+    return this.#apply('delete', options);
   }
 
   forceDelete(options?: BulkOptions): Promise<BulkProgress> {
-    return this.run('forcedelete', options);
+    return this.#apply('forcedelete', options);
   }
 
   erase(options?: BulkOptions): Promise<BulkProgress> {
-    return this.run('erase', options);
+    return this.#apply('erase', options);
   }
 
-  /** @internal */
+  async #apply(verb: BulkVerb, options?: BulkOptions, body?: unknown): Promise<BulkProgress> {
+    const result = await this.run(verb, options, body);
+    const { name, phase, message, actors, failed, failures } = result;
+    if (phase !== 'Failed' && failed === 0) return result;
+    const reasons = [
+      failed > 0 &&
+        `failed for ${failed} of ${actors} actors, such as "${failures[0]?.name}": ${failures[0]?.message}`,
+      phase === 'Failed' && message !== undefined && `could not go on: ${message}`,
+    ];
+    const text = `bulk operation "${name}" ${reasons.filter(Boolean).join('; it ')}`;
+    throw Object.assign(new TroupeError('CONFLICT', text), { result });
+  }
+
+  /** @internal It resolves also if the operation has failed. */
   async run(verb: BulkVerb, options: BulkOptions = {}, body?: unknown): Promise<BulkProgress> {
     checkArgument(BULK_OPTIONS, options, `${verb}: options`);
     options.signal?.throwIfAborted();

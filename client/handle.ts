@@ -10,11 +10,11 @@ import type {
 import { HEADER, isReply } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
 import { appliedWithoutResult } from '../messaging/outcome.ts';
+import { checkSentOnce } from '../messaging/system/running-handler.ts';
 import { waitForActor } from '../messaging/system/waiter.ts';
 import { checkedOptions } from '../messaging/verb-options.ts';
 import { retryWarnings } from '../schemas/custom/failure-text.ts';
-import { type Plain, taggedJson } from '../schemas/custom/tagged-values.ts';
-import { isOrdinary } from '../schemas/json.ts';
+import { eventJson, type Plain } from '../schemas/custom/tagged-values.ts';
 import type { Kind } from '../schemas/kind.ts';
 import type { KubeObject, ObjectMeta } from '../schemas/object.ts';
 import { askUntil } from './ask-until.ts';
@@ -88,6 +88,7 @@ export class ActorRef<
   /** Resolves after the commit, to whether the current state handled the event. Errors: `NOT_FOUND`. */
   async send(event: Event, options?: EventOptions): Promise<boolean> {
     try {
+      checkSentOnce(event?.type, options?.requestId);
       const { headers } = await this.#rawClient.ask('send', this.id, {
         body: event,
         options,
@@ -121,13 +122,12 @@ export class ActorRef<
     const called = this.#kind.functions?.get(event?.type);
     const [isQuery, isCall] = [called === 'query', called === 'handler'];
     try {
-      // A query stores nothing, so NaN may arrive as null.
-      const body =
-        this.#kind.queries?.includes(event?.type) && !isOrdinary(event) ? taggedJson(event) : event;
+      if (!isQuery && !this.#kind.queries?.includes(event?.type))
+        checkSentOnce(event?.type, options?.requestId);
       const { value } =
         options?.until === undefined
-          ? await this.#rawClient.ask('ask', this.id, { body, options, isQuery, isCall })
-          : await askUntil(this.#rawClient.requester, this.id, body, options, isCall);
+          ? await this.#rawClient.ask('ask', this.id, { body: event, options, isQuery, isCall })
+          : await askUntil(this.#rawClient.requester, this.id, event, options, isCall);
       if (isReply(value) && value.isTicket)
         throw appliedWithoutResult('its first attempt had until; repeat it with that');
       return (isReply(value) ? value.value : value) as ClientReply<Replies, Type, Own>;
@@ -186,7 +186,7 @@ export class ActorRef<
    * `NOT_FOUND`, `CONFLICT`; `INVALID` if a running replica finds that its machine could not continue.
    */
   async edit(edit: ActorEdit<State>, options?: { readonly dryRun?: boolean }): Promise<StoredActorState> {
-    return (await this.#rawClient.ask('edit', this.id, { body: taggedJson(edit), options }))
+    return (await this.#rawClient.ask('edit', this.id, { body: eventJson(edit, 'edit'), options }))
       .value as StoredActorState;
   }
 

@@ -2,14 +2,9 @@
 // changes after a revision. Only the Client's watch relists automatically.
 
 import type { BatchForm } from '../messaging/batch-form.ts';
-import { type ActorId, fromToken } from '../messaging/identity.ts';
+import type { ActorId } from '../messaging/identity.ts';
 import type { Options } from '../messaging/verb-options.ts';
-import { definitionKind } from '../schemas/custom/definition.ts';
-import { announcesQuery, releasesOf } from '../schemas/custom/releases.ts';
-import { eventJson, taggedJson } from '../schemas/custom/tagged-values.ts';
-import { hasCode } from '../schemas/errors.ts';
-import { isOrdinary } from '../schemas/json.ts';
-import type { KubeObject } from '../schemas/object.ts';
+import { eventJson } from '../schemas/custom/tagged-values.ts';
 import { patchTypeOf } from '../schemas/patch/apply-patch.ts';
 import { type ListBatches, type ListResult, type PageLimiter, readBatches, readList } from './listing.ts';
 import { type ApiRequest, type ApiResponse, callApi, clientBackoffMs, type Requester } from './request.ts';
@@ -59,30 +54,7 @@ export class RawClient {
         isCall,
         acceptsBatch,
       });
-    if ((verb !== 'send' && verb !== 'ask') || isOrdinary(body)) return send(body);
-    try {
-      return send(isQuery ? taggedJson(body) : eventJson(body));
-    } catch (refusal) {
-      if (verb === 'send' || isQuery !== undefined || !hasCode(refusal, 'BAD_REQUEST')) throw refusal;
-      // A query stores nothing, so NaN may arrive as null.
-      const event = taggedJson(body);
-      return this.#isQuery(id, Object(event).type).then((is) => (is ? send(event) : Promise.reject(refusal)));
-    }
-  }
-
-  /** False also if this client may not read the kind's CustomResourceDefinition. */
-  async #isQuery({ plural }: ActorId, type: string): Promise<boolean> {
-    try {
-      const { value } = await this.ask('get', {
-        plural: definitionKind.plural,
-        namespace: '',
-        name: fromToken(plural),
-      });
-      return announcesQuery(releasesOf(value as KubeObject), type);
-    } catch (error) {
-      if (hasCode(error, 'NOT_FOUND', 'FORBIDDEN')) return false;
-      throw error;
-    }
+    return send(verb === 'send' || verb === 'ask' ? eventJson(body) : body);
   }
 
   /** Applies a patch of any media type to the current object, atomically. Errors: `UNSUPPORTED_MEDIA`. */

@@ -41,11 +41,15 @@ const MAX_ORDINARY_DEPTH = 64;
 export function isOrdinary(value: unknown, depth = 0): boolean {
   if (typeof value === 'number') return Number.isFinite(value);
   if (typeof value !== 'object' || value === null) return typeof value !== 'bigint';
-  const prototype: object | null = Object.getPrototypeOf(value);
-  const isInstance = !Array.isArray(value) && prototype !== null && Object.getPrototypeOf(prototype) !== null;
-  if (isInstance || depth > MAX_ORDINARY_DEPTH || '$troupe' in value) return false;
+  if (isInstance(value) || depth > MAX_ORDINARY_DEPTH || '$troupe' in value) return false;
   for (const inner of Object.values(value)) if (!isOrdinary(inner, depth + 1)) return false;
   return true;
+}
+
+/** It compares the depth of the prototype chain, since the object may come from another realm. */
+export function isInstance(value: object): boolean {
+  const prototype: object | null = Object.getPrototypeOf(value);
+  return !Array.isArray(value) && prototype !== null && Object.getPrototypeOf(prototype) !== null;
 }
 
 /** JSON with sorted keys. */

@@ -113,14 +113,6 @@ export function latestFirst({ started }: Pick<Releases, 'started'>): StartedRele
   return [...started].sort((left, right) => right.serial - left.serial);
 }
 
-/** For a sender without the kind's definition: true if the event is a query in the release that started last. */
-export function announcesQuery(releases: Releases, type: string): boolean {
-  const { handlers = {} } = latestFirst(releases)[0] ?? {};
-  const isWildcard = (descriptor: string) =>
-    descriptor.endsWith('*') && type.startsWith(descriptor.slice(0, -1));
-  return handlers[type] === QUERY_HASH && !Object.keys(handlers).some(isWildcard);
-}
-
 function parse<T>(text: string | undefined, isValid: (value: T) => boolean): T | undefined {
   try {
     const value = JSON.parse(text ?? '');

@@ -4,7 +4,7 @@
 // what clients read, such as a status.
 
 import { TroupeError } from '../errors.ts';
-import { isOrdinary } from '../json.ts';
+import { isInstance, isOrdinary } from '../json.ts';
 
 /** The field that names the type of a tagged value. */
 export const TAG = '$troupe';
@@ -128,18 +128,18 @@ export function taggedJson<T>(value: T): T {
   return copyIfJson(value) ?? parsed(taggedText(value));
 }
 
-/** As {@link taggedJson}, for an event. Errors: `BAD_REQUEST` for NaN or a promise, which JSON would empty. */
-export function eventJson<T>(event: T): T {
+/** As {@link taggedJson}, for an event. Errors: `BAD_REQUEST` for a value that would arrive changed. */
+export function eventJson<T>(event: T, root = 'event'): T {
   const copy = copyIfJson(event);
   if (copy !== undefined) return copy;
   return parsed(
-    checkedText(event, 'event', (problem) => {
+    checkedText(event, root, changedIn, (problem) => {
       throw new TroupeError('BAD_REQUEST', `${problem}, which cannot be stored as JSON`);
     }),
   );
 }
 
-/** Reports the first NaN or promise in the result of a method. Its caller still gets the result as JSON. */
+/** Reports the first value that is lost in the result of a method. Its caller still gets the result as JSON. */
 export function reportLostValue(
   result: unknown,
   method: string,
@@ -147,7 +147,7 @@ export function reportLostValue(
 ): void {
   if (!report || isOrdinary(result)) return;
   let first: string | undefined;
-  checkedText(result, 'result', (problem) => {
+  checkedText(result, 'result', lostIn, (problem) => {
     first ??= problem;
   });
   if (first)
@@ -157,15 +157,38 @@ export function reportLostValue(
     );
 }
 
-/** As {@link taggedText}. `onLost` gets the path and the name of each value that JSON would empty. */
-function checkedText(value: unknown, root: string, onLost: (problem: string) => void): string {
+/** Names a value that JSON would empty. */
+function lostIn(value: unknown): string | undefined {
+  if (typeof value === 'number') return Number.isFinite(value) ? undefined : String(value);
+  return Object(value)[Symbol.toStringTag] === 'Promise' ? 'a Promise' : undefined;
+}
+
+/** Names a value that JSON would change in any way, except by omitting a field that is undefined. */
+function changedIn(value: unknown, isItem: boolean): string | undefined {
+  if (value === undefined) return isItem ? 'undefined' : undefined;
+  if (typeof value === 'function' || typeof value === 'symbol') return `a ${typeof value}`;
+  if (typeof value !== 'object' || value === null) return lostIn(value);
+  if (!isInstance(value))
+    return typeof (value as Fields).toJSON === 'function' ? 'an object with toJSON' : undefined;
+  const name = classOf(value) || 'class instance';
+  return `${/^[AEIO]/.test(name) ? 'an' : 'a'} ${name}`;
+}
+
+/** As {@link taggedText}. `onProblem` gets the path and the name of each value that `nameOf` names. */
+function checkedText(
+  value: unknown,
+  root: string,
+  nameOf: typeof changedIn,
+  onProblem: (problem: string) => void,
+): string {
   const paths = new Map<unknown, string>();
   return JSON.stringify(value, function (this: Fields, key, json) {
-    const path = paths.has(this) ? paths.get(this) + (Array.isArray(this) ? `[${key}]` : `.${key}`) : root;
-    // An infinite number arrives as null, which receivers use for "no limit".
-    if (Number.isNaN(json)) onLost(`${path} is NaN`);
-    else if (json?.[Symbol.toStringTag] === 'Promise') onLost(`${path} is a Promise`);
-    const form = tagged(this[key]) ?? json;
+    const isItem = Array.isArray(this);
+    const path = paths.has(this) ? paths.get(this) + (isItem ? `[${key}]` : `.${key}`) : root;
+    const own = tagged(this[key]);
+    const name = own ? undefined : nameOf(this[key], isItem);
+    if (name) onProblem(`${path} is ${name}`);
+    const form = own ?? json;
     if (typeof form === 'object') paths.set(form, path);
     return form;
   });

@@ -1,6 +1,7 @@
 // Wallets, and sagas whose handlers a spec writes and replaces.
 import { createHash } from 'node:crypto';
 import { defineHandlers } from '../../library/actors/index.ts';
+import { resultOf } from './bulk-result.ts';
 import { meteredService } from './growth/service.ts';
 
 export const Wallet: any = defineHandlers({
@@ -60,7 +61,7 @@ export async function sagaBank(options: object = {}, others: any[] = []) {
           [type](undefined, how)
           .catch((error: unknown) => error),
       ),
-    retry: () => run(client.actors(Saga, { all: true }).retry()),
+    retry: () => run(resultOf(client.actors(Saga, { all: true }).retry())),
     entries: () => run(Wallet.of(client, 'ada').entries()),
     failures: () => run(client.failures()),
     letters: async (): Promise<any[]> => (await run(client.list('deadletters'))).items,

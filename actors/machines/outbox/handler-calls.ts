@@ -7,7 +7,7 @@
 
 import type { AnyEventObject } from 'xstate';
 import { isReply } from '../../../messaging/envelope.ts';
-import { eventJson, taggedJson, withValues } from '../../../schemas/custom/tagged-values.ts';
+import { eventJson, withValues } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { stableText } from '../../../schemas/json.ts';
 import type { CallLabel, EventMessage } from '../../runtime/index.ts';
@@ -112,7 +112,7 @@ export class HandlerCalls implements Attempt {
     // The list of failures also names a call whose input is invalid.
     const message = eventMessage(to, { type: event.type }, this.owner.actor.id);
     note.label = { to: message.to, method: event.type };
-    return { ...message, event: note.isQuery ? taggedJson(event) : eventJson(event) };
+    return { ...message, event: eventJson(event) };
   }
 
   private nameOf(message: EventMessage, key: string | undefined): string {

@@ -26,6 +26,7 @@ import {
   withRetry,
 } from '../../../actors/machines/index.ts';
 import { WORK_NOTES } from '../../../messaging/simulated-invocation.ts';
+import { runAsHandler } from '../../../messaging/system/running-handler.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isOrdinary } from '../../../schemas/json.ts';
 import { progressOf } from '../../progress/writer.ts';
@@ -94,9 +95,9 @@ function handlerLogic(code: KindCode) {
     if (notes) notes.calls = () => others.notes;
     let output: unknown;
     try {
-      output = await (notes
-        ? runObserved(handlers, scope, event, notes)
-        : run.call(handlers, scope, event.input as never));
+      output = await runAsHandler(ending, () =>
+        notes ? runObserved(handlers, scope, event, notes) : run.call(handlers, scope, event.input as never),
+      );
     } catch (thrown) {
       ending.how = 'thrown';
       throw markedIfQuoting(thrown, others.failures);

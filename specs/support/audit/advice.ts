@@ -1,5 +1,7 @@
 // Follows the command that `failures` advises, with the requests that the CLI makes for it, and notes in the journal
 // where it does not do what it says.
+
+import { resultOf } from '../bulk-result.ts';
 import type { Service } from './service.ts';
 
 const RETRY = /^troupe actor retry (\w+) --cause (\w+)$/;
@@ -28,7 +30,9 @@ async function retry(service: Service, failure: any, plural: string, cause: stri
   const { web, coverage, journal } = service;
   // Times have whole seconds, so only an older failure differs from one that the retry causes.
   const isOlder = Date.parse(failure.firstSeen) <= journal.now() - 1_000;
-  const counts = await web.app.actors(service.kindFor(plural), coverage.given('selector', { cause })).retry();
+  const counts = await resultOf(
+    web.app.actors(service.kindFor(plural), coverage.given('selector', { cause })).retry(),
+  );
   journal.note(`the retry has ended ${JSON.stringify(counts)}`);
   const mustBeGone = counts.actors + counts.messages === 0 || ['deadLetter', 'failed'].includes(failure.sort);
   if (!isOlder || !mustBeGone || counts.failed > 0) return undefined;

@@ -1,4 +1,6 @@
 // What the audit's operator does while clients act, and at the end.
+
+import { resultOf } from '../bulk-result.ts';
 import { followAdvice } from './advice.ts';
 import { leaving, operating, recordAnswer } from './callers.ts';
 import { type Answer, answerOf, type Operation, tokenOf } from './journal.ts';
@@ -92,7 +94,7 @@ function onMany(service: Service, { work, selector }: Step, verb: string, ...bod
     signal: ms === 300 && verb !== 'resume' ? leaving(service, work) : undefined,
   });
   return operate(service, { verb, token, actors, selector }, () =>
-    setOf(service, to, SELECTORS[selector]!)[verb](...body, options),
+    resultOf(setOf(service, to, SELECTORS[selector]!)[verb](...body, options)),
   );
 }
 

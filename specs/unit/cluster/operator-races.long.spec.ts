@@ -1,6 +1,7 @@
 // An operator's bulk operations, edits and retries, while clients, handlers and timers act on the same actors.
 import { TroupeError } from 'troupe/actors';
 import { clientOf } from '../../../client/index.ts';
+import { resultOf } from '../../support/bulk-result.ts';
 import { start } from '../../support/operated-carts.ts';
 
 const OPEN = { fieldSelector: 'status.state.step=open' };
@@ -97,7 +98,7 @@ describe('a bulk operation', () => {
     const { run, api, Cart, send, letters } = await start();
     await run(api.actor(Cart, 'b').send({ type: 'set' }));
     await send('work', { ms: 3_000 });
-    const result = await run(api.actors(Cart, { all: true }).send(event));
+    const result = await run(resultOf(api.actors(Cart, { all: true }).send(event)));
     expect(result).toMatchObject({ phase: 'Failed', succeeded: 0, failures: [{ message }, { message }] });
     expect(await letters()).toHaveLength(2);
   });
@@ -105,7 +106,9 @@ describe('a bulk operation', () => {
   test('counts an event for a failed machine as failed', async () => {
     const { run, api, Order } = await start();
     await run(api.actor(Order, 'a').send({ type: 'ship' }));
-    expect(await run(api.actors(Order, { all: true }).send({ type: 'ship' }))).toMatchObject({ failed: 1 });
+    expect(await run(resultOf(api.actors(Order, { all: true }).send({ type: 'ship' })))).toMatchObject({
+      failed: 1,
+    });
   });
 
   test.each([
@@ -236,7 +239,9 @@ describe('an edit', () => {
     const { context } = await run(cart.edit({}));
     await run(cart.edit({ context }));
     expect(warnings).toEqual([expect.stringContaining('changes nothing')]);
-    expect(await run(api.actors(Cart, { all: true }).edit({ context }))).toMatchObject({ unchanged: 1 });
+    expect(await run(resultOf(api.actors(Cart, { all: true }).edit({ context })))).toMatchObject({
+      unchanged: 1,
+    });
   });
 
   test.each([{ cents: 5 }, { cents: 5, state: { step: 'paid' } }])(
@@ -248,7 +253,9 @@ describe('an edit', () => {
         code: 'INVALID',
         message: expect.stringContaining('{"state":{"cents":...}}'),
       });
-      expect(await run(api.actors(Cart, { all: true }).edit({ context }))).toMatchObject({ failed: 1 });
+      expect(await run(resultOf(api.actors(Cart, { all: true }).edit({ context })))).toMatchObject({
+        failed: 1,
+      });
       expect(await state()).toEqual(before);
     },
   );

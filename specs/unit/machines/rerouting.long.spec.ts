@@ -3,6 +3,7 @@ import { createMachine } from 'xstate';
 import { defineKind, publish } from '../../../index.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
+import { resultOf } from '../../support/bulk-result.ts';
 import { meteredService } from '../../support/growth/service.ts';
 import { add, journalKind } from '../../support/journal.ts';
 
@@ -115,7 +116,7 @@ test('retry by cause publishes the failed publications again, in their order', a
   });
   for (const n of [1, 2, 3]) await run((client.actor(Kind, 'a') as any).send({ type: 'order', n }));
   await clock.advance(10_000);
-  expect(await retry()).toMatchObject({ failed: 3 });
+  expect(await resultOf(retry())).toMatchObject({ failed: 3 });
   isFixed = true;
   expect(await retry()).toMatchObject({ failed: 0, messages: 3 });
   expect([stored, await letters()]).toEqual([[1, 2, 3], []]);

@@ -1,6 +1,7 @@
 // `retry` and `cancel` of a cause, after a bug in an invocation and in a receiver.
 import { actorOf, defineKind, serve } from 'troupe/actors';
 import { assign, createMachine, fromPromise, sendTo, setup } from 'xstate';
+import { resultOf } from '../../support/bulk-result.ts';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
@@ -72,7 +73,7 @@ test('retry redelivers in order to receivers that do not exist yet, and names th
   const wallets = app.actors(Wallet, { cause });
   expect(await wallets.retry({ dryRun: true })).toMatchObject({ actors: 2, messages: 151 });
   expect(await wallets.pause({ dryRun: true })).toMatchObject({ actors: 0 });
-  expect(await wallets.retry()).toMatchObject({
+  expect(await resultOf(wallets.retry())).toMatchObject({
     phase: 'Failed',
     failures: [{ name: 'ann' }, { name: 'bob' }],
   });
@@ -90,7 +91,10 @@ test('retry redelivers in order to receivers that do not exist yet, and names th
     .ref(metadata.name)
     .patch({ spec: { event: '{"type":"unknown"}' } });
   const failures = [{ name: 'bob', message: 'it did not accept 1 of its 1 dead letters, which are kept' }];
-  expect(await app.actors(Wallet, { all: true }).retry()).toMatchObject({ phase: 'Failed', failures });
+  expect(await resultOf(app.actors(Wallet, { all: true }).retry())).toMatchObject({
+    phase: 'Failed',
+    failures,
+  });
 });
 
 test('an operation on a cause skips a receiver whose dead letter is redelivered before its turn', async () => {

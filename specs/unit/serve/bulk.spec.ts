@@ -3,6 +3,7 @@ import { defineKind, serve } from 'troupe/actors';
 import { assign, createMachine } from 'xstate';
 import { WINDOW_LIMITS } from '../../../actors/user-kinds/bulk/select.ts';
 import { SELECTION_LIMITS } from '../../../actors/user-kinds/bulk/selections.ts';
+import { resultOf } from '../../support/bulk-result.ts';
 import { injectLimits } from '../../support/limits.ts';
 
 const count: any = assign(({ context }: any) => ({ count: context.count + 1 }));
@@ -54,7 +55,10 @@ test('pause, edit, resume, delete and erase apply to the actors with a label', a
   const gold = app.actors(Ticket, { labelSelector: 'tier=gold' });
   expect(await gold.pause()).toMatchObject({ succeeded: 2 });
   expect(await gold.edit({ context: { count: 7 } })).toMatchObject({ succeeded: 2 });
-  expect(await gold.delete()).toMatchObject({ phase: 'Failed', failures: [{ name: 't0' }, { name: 't2' }] });
+  expect(await resultOf(gold.delete())).toMatchObject({
+    phase: 'Failed',
+    failures: [{ name: 't0' }, { name: 't2' }],
+  });
   expect(await gold.resume()).toMatchObject({ succeeded: 2 });
   await app.advance('1s');
   expect(await app.counts()).toEqual([7, 0, 7]);
@@ -66,7 +70,7 @@ test('pause, edit, resume, delete and erase apply to the actors with a label', a
 
 test('it counts all failures, and names the first 20', async () => {
   await using app = await appWith(23);
-  const result = await app.actors(Ticket, { all: true }).send({ type: 'fail' });
+  const result = await resultOf(app.actors(Ticket, { all: true }).send({ type: 'fail' }));
   expect(result).toMatchObject({ phase: 'Failed', failed: 23, succeeded: 0 });
   expect(result.failures).toHaveLength(20);
   expect(result.failures[0]).toMatchObject({ namespace: 'default', name: 't0', code: 'STEP_FAILED' });

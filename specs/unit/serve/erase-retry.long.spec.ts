@@ -71,7 +71,7 @@ describe.each([0, 7])('an erasure after %i redeliveries', (at) => {
     await finish();
     await app.advance('1m');
     await expect(ann.get()).rejects.toMatchObject({ code: 'NOT_FOUND' });
-    expect(outcome).toMatchObject(how === 'bulk' ? { phase: 'Failed' } : { code: 'GONE' });
+    expect(outcome).toMatchObject(how === 'bulk' ? { result: { phase: 'Failed' } } : { code: 'GONE' });
     expect(await app.failures()).toEqual([]);
     await ann.ask({ type: 'credit', input: 100 });
     expect((await ann.get()).status.state.credits).toEqual([100]);
