@@ -95,7 +95,6 @@ export interface TimerPurpose {
 export interface InspectedMethod {
   readonly name: string;
   readonly sort: MethodSort;
-  readonly isInternal?: true;
 }
 
 export interface ActorInspection {

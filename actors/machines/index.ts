@@ -82,6 +82,7 @@ export {
   type HandlersContext,
   type HandlersDefinition,
   IDLE,
+  internalMethodText,
   isInternalMethod,
   type MutationEnd,
   type MutationRun,

@@ -15,7 +15,11 @@ export interface OwnPackage {
   readonly version: string;
   readonly files: readonly string[];
   readonly peerDependencies: { readonly xstate: string };
-  readonly devDependencies: { readonly typescript: string; readonly '@types/node': string };
+  readonly devDependencies: {
+    readonly typescript: string;
+    readonly '@types/node': string;
+    readonly zod: string;
+  };
 }
 
 export function ownPackage(): OwnPackage {

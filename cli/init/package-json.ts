@@ -45,13 +45,13 @@ export function completed(given: PackageJson, own: OwnPackage, tarball: string):
   const missing = (wanted: Record<string, string>) =>
     Object.fromEntries(Object.entries(wanted).filter(([name]) => dependencyOf(given, name) === undefined));
   const scripts = Object.entries(SCRIPTS).filter(([name]) => given.scripts?.[name] === undefined);
-  const { typescript, '@types/node': types } = own.devDependencies;
+  const { typescript, '@types/node': types, zod } = own.devDependencies;
   return {
     ...given,
     scripts: { ...given.scripts, ...Object.fromEntries(scripts) },
     dependencies: {
       ...given.dependencies,
-      ...missing({ troupe: `file:${tarball}`, xstate: own.peerDependencies.xstate }),
+      ...missing({ troupe: `file:${tarball}`, xstate: own.peerDependencies.xstate, zod: `^${zod}` }),
     },
     devDependencies: {
       ...given.devDependencies,

@@ -81,11 +81,8 @@ function Methods({ actor }: CardProps): VNode {
             <div key={sort} class="methods">
               <span class="muted">{title}</span>
               <div>
-                {ofSort.map(({ name, isInternal }) => (
-                  <code key={name}>
-                    {name}
-                    {isInternal && <span class="muted"> internal</span>}
-                  </code>
+                {ofSort.map(({ name }) => (
+                  <code key={name}>{name}</code>
                 ))}
               </div>
             </div>

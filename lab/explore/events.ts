@@ -1,5 +1,5 @@
 // What a client can send to a kind: the user's samples, or the types of its chart with fields from its schema.
-import { isInternalMethod, isPresenceEvent, toJson } from '../../actors/machines/index.ts';
+import { isPresenceEvent, toJson } from '../../actors/machines/index.ts';
 import type { DurableKind } from '../../actors/resources/index.ts';
 import { eventSchemaOf } from '../../library/http/openapi.ts';
 import type { Random } from '../../messaging/ports.ts';
@@ -54,7 +54,6 @@ export class KindEvents {
         type &&
         !type.endsWith('*') &&
         !RESERVED_EVENT.test(type) &&
-        !isInternalMethod(definition, type) &&
         (eventCodec || this.#accepts({ type }))
       )
         this.types.set(type, eventCodec ? [root] : []);
@@ -252,8 +251,6 @@ export class AppEvents {
     const { kind } = definition.kind;
     const releases = [...run.actors.charts.keys()].filter((one) => one.kind.kind === kind);
     if (releases.some((one) => this.of(run, one).knows(type))) return false;
-    if (isInternalMethod(definition, type))
-      refuse(`app.events.${kind}`, `"${type}" is internal, so clients do not call it`);
     return refuse(
       `app.events.${kind}`,
       `it has no event "${type}"; it has ${[...events.types.keys()].join(', ')}`,

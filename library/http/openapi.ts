@@ -143,7 +143,7 @@ function schemasOf(definition: DurableKind): Record<string, Schema> {
   const { kind } = definition.kind;
   const roots = Object.keys(definition.machine.states);
   return {
-    [`${kind}Event`]: eventSchemaOf(definition),
+    [`${kind}Event`]: reachableEventsOf(definition),
     [`${kind}Snapshot`]: object({
       revision: { type: 'integer' },
       exists: BOOLEAN,
@@ -155,6 +155,15 @@ function schemasOf(definition: DurableKind): Record<string, Schema> {
   };
 }
 
+/** The internal methods come last in the schema, so the pointers into it stay valid. */
+function reachableEventsOf(definition: DurableKind): Schema {
+  const schema = eventSchemaOf(definition);
+  if (!definition.handlers) return schema;
+  const { oneOf: all = [] } = schema as { oneOf?: { title: string }[] };
+  const oneOf = all.filter(({ title }) => !isInternalMethod(definition, title));
+  return oneOf.length > 0 ? { ...schema, oneOf } : { not: {} };
+}
+
 export function eventSchemaOf(definition: DurableKind): Schema {
   const { eventCodec, machine, replies = {}, kind } = definition;
   if (eventCodec && !isStandardSchema(eventCodec)) return schemaOf(describe(eventCodec as t.Mixed));
@@ -162,11 +171,7 @@ export function eventSchemaOf(definition: DurableKind): Schema {
     isStandardSchema(eventCodec) && embeddedJsonSchema(eventCodec, `#/components/schemas/${kind.kind}Event`);
   if (given) return given;
   const types = [...new Set<string>([...machine.events, ...Object.keys(replies)])].filter(
-    (type) =>
-      type !== '' &&
-      !RESERVED_EVENT.test(type) &&
-      !isPresenceEvent(definition, type) &&
-      !isInternalMethod(definition, type),
+    (type) => type !== '' && !RESERVED_EVENT.test(type) && !isPresenceEvent(definition, type),
   );
   const isOpen = types.length === 0 || types.some((type) => type.endsWith('*'));
   return object({ type: isOpen ? STRING : { enum: types } });

@@ -116,7 +116,6 @@ describe('a call that goes wrong', () => {
   const Wallet = defineHandlers({
     kind: 'Wallet',
     state: { cents: 0 },
-    internal: ['credit', 'debit'],
     queries: { balance: ({ state }) => state.cents },
     mutations: { credit: ({ state }) => (state.cents += 1), debit: ({ refuse }) => refuse('no funds') },
   });

@@ -41,7 +41,6 @@ export const Order: any = defineHandlers({
     name,
     path: `.status.state.${name.toLowerCase()}`,
   })),
-  internal: ['remind'],
   inputs: { add: z.object({ sku: z.string(), cents: z.number() }) },
   queries: { total: ({ state }) => state.cents },
   mutations: {

@@ -5,10 +5,12 @@ import { setTimeout } from 'node:timers/promises';
 import { createMachine } from 'xstate';
 import { Device } from '../../examples/kinds/device.ts';
 import { defineHandlers, defineKind, publish, serve, toNodeListener } from '../../library/actors/index.ts';
+import { unchecked } from './unchecked-inputs.ts';
 
 const Counter = defineHandlers({
   kind: 'Counter',
   state: { count: 0 },
+  inputs: unchecked('add', 'work'),
   handlers: {
     add: async ({ state }) => ({ count: ++state.count, pod: hostname() }),
     async work(_, ms: number) {

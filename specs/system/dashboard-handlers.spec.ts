@@ -142,7 +142,7 @@ test.each([
     await see('.call', /Refused.*the order is already placed/);
     await see('[aria-label="Stored state"]', 'stage: "placed"');
     await see('[aria-label=Timers]', /dispatch.*ship\(\).*delayed send Mailer/);
-    await see('[aria-label=Methods]', /remind internal.*Handlersplace.*Queriestotal/);
+    await see('[aria-label=Methods]', /remind.*Handlersplace.*Queriestotal/);
     await see('.vitals', 'Healthy');
     await see('.caused', /reminder remind\(\) due at \d\d:/);
     await page.getByRole('button', { name: source === 'embedded' ? /place/ : '1 more' }).click();

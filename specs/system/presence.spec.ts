@@ -8,6 +8,7 @@ import { connect, connectNats, silentTrace, systemClock, systemRandom } from '..
 import { encode } from '../../messaging/envelope.ts';
 import { grantOf, rule } from '../support/rbac.ts';
 import { type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
+import { unchecked } from '../support/unchecked-inputs.ts';
 
 jest.setTimeout(90_000);
 
@@ -22,6 +23,7 @@ const Room = defineHandlers({
   state: { online: [] as string[], posts: [] as string[] },
   publicState: ({ online }) => ({ online }),
   presence: { joined: 'joined', left: 'left' },
+  inputs: unchecked('post'),
   mutations: {
     post({ state, caller = 'nobody' }) {
       if (isBroken) throw new Error('a bug');

@@ -32,7 +32,7 @@ import { isOutdated, releaseOf } from '../lifecycle/release.ts';
 import { upgradeStep } from '../lifecycle/upgrade-record.ts';
 import { cycleError, PROBE } from '../outbox/call-cycles.ts';
 import { READ } from '../outbox/transport.ts';
-import { isInternalMethod, RUNNING } from '../record/stored-call.ts';
+import { internalMethodText, isInternalMethod, RUNNING } from '../record/stored-call.ts';
 import { CREATE_ONLY, hasOption, isDeferral, RECALL } from '../record/stored-deferred.ts';
 import { outboxOf, timerEventType, withFields } from '../record/stored-machine.ts';
 import { memberChangeOf } from '../record/stored-members.ts';
@@ -118,7 +118,7 @@ function decideInKernel(turn: DurableTurn): Decision | undefined {
   const { message, before, definition, memory } = turn;
   const { origin, event, options } = message;
   if (options?.mustBePublic && isInternalMethod(definition, event.type))
-    throw new TroupeError('FORBIDDEN', `"${event.type}" is internal, so it cannot be called over HTTP`);
+    throw new TroupeError('FORBIDDEN', internalMethodText(event.type));
   if (event.type === FORGET || isMark(message) || hasOption(message, CREATE_ONLY)) return noChange();
   if (event.type === PROGRESS) return decideProgress(turn, stepMachine);
   if (event.type === READ) {

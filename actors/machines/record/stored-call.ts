@@ -25,7 +25,7 @@ export interface HandlersDefinition {
   readonly names: ReadonlySet<string>;
   /** @internal */
   readonly mutations: ReadonlyMap<string, (...args: never) => unknown>;
-  /** @internal The `internal` option. */
+  /** @internal The functions without a schema in `inputs`. */
   readonly internal: ReadonlySet<string>;
   /** @internal Runs the mutation that the event names. */
   mutate(run: MutationRun): MutationEnd;
@@ -33,7 +33,12 @@ export interface HandlersDefinition {
   readonly initial: Readonly<Record<string, unknown>>;
 }
 
-/** True for a function that pages cannot call. */
+/** The reason why HTTP does not reach an internal method. */
+export function internalMethodText(name: string): string {
+  return `"${name}" has no schema in the inputs of its kind, so it cannot be called over HTTP`;
+}
+
+/** True for a function that HTTP does not reach. */
 export function isInternalMethod(
   { handlers }: { readonly handlers?: HandlersDefinition },
   name: string,

@@ -18,7 +18,6 @@ import { groupOf, resourceOf } from '../../../schemas/kind.ts';
 import {
   type DurableDefinition,
   isDurable,
-  isInternalMethod,
   purposeOfTimer,
   RUNNING,
   sortOfMethod,
@@ -248,7 +247,6 @@ function methodsOf(definition: DurableDefinition): Owner['methods'] {
   return Array.from(definition.kind.functions?.keys() ?? [], (name) => ({
     name,
     sort: sortOfMethod(definition, name)!,
-    isInternal: isInternalMethod(definition, name) || undefined,
   }));
 }
 

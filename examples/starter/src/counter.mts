@@ -1,9 +1,12 @@
 // The kind. There is one counter for each ID, and its first call creates it.
 import { defineHandlers } from 'troupe/actors';
+import { z } from 'zod';
 
 export const Counter = defineHandlers({
   kind: 'Counter',
   state: { count: 0 },
+  // The methods that the page may call, with their inputs
+  inputs: { increment: z.void(), decrement: z.void() },
   mutations: {
     increment: ({ state }) => ++state.count,
     decrement({ state, refuse }) {

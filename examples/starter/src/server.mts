@@ -9,15 +9,9 @@ const { NATS_URL, NODE_ENV, HOST = '127.0.0.1', PORT = '3000' } = process.env;
 const store = NATS_URL || NODE_ENV === 'production' ? { nats: NATS_URL } : { directory: 'data' };
 const app = await serve({ ...store, kinds: [Counter] });
 
-// The methods that the page may call
-const PAGE_METHODS = ['increment', 'decrement'];
-
 const actors = app.handler({
   // Anyone may use the counter "clicks". Check your user's session here.
-  authorize(_request, { id, event }) {
-    if (id !== 'clicks') return false;
-    return !event || PAGE_METHODS.includes(event.type);
-  },
+  authorize: (_request, { id }) => id === 'clicks',
 });
 
 function file(specifier: string, type: string): () => Response {

@@ -128,7 +128,6 @@ export function defineHandlers<
   Names extends string = never,
   MutationNames extends string = never,
   Members extends string = never,
-  Internal extends string = never,
   Declared extends object = never,
 >(
   options: { readonly state: State; readonly stateSchema?: StandardSchema<unknown, Declared> } & (
@@ -143,8 +142,7 @@ export function defineHandlers<
         Mutations,
         Names,
         MutationNames,
-        Members,
-        Internal
+        Members
       >
     | (CommonOptions<
         StateOf<State, Declared>,
@@ -156,8 +154,7 @@ export function defineHandlers<
         Mutations,
         Names,
         MutationNames,
-        Members,
-        Internal
+        Members
       > & {
         readonly handlers?: undefined;
         readonly mutations: unknown;
@@ -170,7 +167,7 @@ export function defineHandlers<
   WithInputs<Queries, Inputs>,
   Entry,
   PublicEntry,
-  Internal
+  Exclude<keyof (Handlers & Mutations & Queries) & string, keyof Inputs>
 > {
   checkOptions(options);
   const definition = definitionOf(options as never);
@@ -192,7 +189,6 @@ function definitionOf(options: HandlersOptions<object, object>): DurableKind {
     mutations = {},
     queries = {},
     inputs,
-    internal: internalNames,
     retry,
     publicState,
     ...kindOptions
@@ -202,7 +198,8 @@ function definitionOf(options: HandlersOptions<object, object>): DurableKind {
   // Callers do not tell a mutation from a handler, since a deploy can turn one into the other.
   const calls = Object.keys({ ...handlers, ...mutations });
   const names = [...calls, ...Object.keys(queries)];
-  const internal = new Set<string>(internalNames);
+  const checked = names.filter((name) => Object.hasOwn(inputs ?? {}, name));
+  const internal = new Set(names.filter((name) => !checked.includes(name)));
   const stateOf = (context: HandlersContext) => withNewFields(context, state);
   const initial = JSON.parse(JSON.stringify(toJson(state, 'state', () => {})));
   const resultOf = ({ context, event }: { context: HandlersContext; event: CallEvent }) =>
@@ -227,7 +224,7 @@ function definitionOf(options: HandlersOptions<object, object>): DurableKind {
     events:
       inputs &&
       eventsSchemaOf(
-        names.filter((name) => !isPresenceEvent(options, name) && !internal.has(name)),
+        [...checked, ...internal].filter((name) => !isPresenceEvent(options, name)),
         inputs,
       ),
     replies: {

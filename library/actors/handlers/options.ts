@@ -15,7 +15,6 @@ import type { Plain } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
 import {
-  arrayOf,
   checkDefinition,
   fields,
   mandatory,
@@ -69,7 +68,6 @@ export const HANDLERS_OPTIONS = fields<HandlersOptions<object, object>>({
   handlers: must('an object of functions', (all) => Object(all) === all),
   queries: mapOf(ofType('function')),
   inputs: mapOf(must('a Standard Schema', isStandardSchema)),
-  internal: arrayOf(ofType('string'), 'an array of strings'),
   log: KIND_OPTIONS.fields.log,
   publicLog: KIND_OPTIONS.fields.publicLog,
   expireAfter: KIND_OPTIONS.fields.expireAfter,
@@ -98,7 +96,6 @@ export interface CommonOptions<
   Names extends string,
   MutationNames extends string,
   Members extends string,
-  Internal extends string = never,
 > extends KindOptions {
   /** A new actor starts with this state. Existing actors get each field that a later release adds, at any depth. */
   readonly state: State;
@@ -124,13 +121,11 @@ export interface CommonOptions<
   readonly queries?: Queries &
     Readonly<Record<string, (context: QueryScope<NoInfer<State>>, input: never) => unknown>> &
     Validated<QueryScope<NoInfer<State>>, NoInfer<Inputs>>;
-  /** Each Standard Schema checks the input of the function with the same name. By default, no input is checked. */
-  readonly inputs?: Inputs;
   /**
-   * `app.handler()` refuses calls of these functions, because they are meant for timers, schedules and other actors.
-   * Default: none.
+   * Each Standard Schema checks the input of the function with the same name. `app.handler()` reaches only these
+   * functions. Default: none.
    */
-  readonly internal?: readonly Internal[];
+  readonly inputs?: Inputs;
   /**
    * Each actor gets this log, for a list that would outgrow its state. Mutations and handlers have it as `log`.
    * Default: none.
@@ -194,7 +189,6 @@ export interface HandlersOptions<
   Names extends string = never,
   MutationNames extends string = never,
   Members extends string = never,
-  Internal extends string = never,
 > extends CommonOptions<
     State,
     Public,
@@ -205,8 +199,7 @@ export interface HandlersOptions<
     Mutations,
     Names,
     MutationNames,
-    Members,
-    Internal
+    Members
   > {
   /**
    * These async functions can change the state, call other actors and do I/O. An actor runs one at a time. The option
@@ -261,11 +254,17 @@ export function checkOptions(
     mutations?: object;
     queries?: object;
     inputs?: object;
-    internal?: readonly string[];
     presence?: PresenceEvents;
   } & Paths,
 ): void {
   checkPaths(options ?? {});
+  // Deleting only the option would open each of its methods that has a schema.
+  if (Object.hasOwn(options ?? {}, 'internal'))
+    throw new TroupeError(
+      'INVALID',
+      `${options.kind}: HTTP reaches only the methods in inputs; ` +
+        'delete the option internal, and remove its methods from inputs',
+    );
   checkDefinition(HANDLERS_OPTIONS, options, options?.kind ?? 'defineHandlers');
   const refuse = (text: string) => new TroupeError('INVALID', `${options.kind}: ${text}`);
   try {
@@ -293,8 +292,6 @@ export function checkOptions(
     if (sorts.get(name) !== 'mutation') throw refuse(`presence.${option}: "${name}" is not a mutation`);
     if (Object.hasOwn(inputs, name)) throw refuse(`inputs has a schema for "${name}", which gets no input`);
   }
-  for (const name of options.internal ?? [])
-    if (!sorts.has(name)) throw refuse(`internal: "${name}" is neither a handler nor a query nor a mutation`);
   for (const name of Object.keys(inputs))
     if (!sorts.has(name))
       throw refuse(

@@ -1,5 +1,6 @@
 // The audit's kind of handlers.
 import * as library from '../../../library/actors/index.ts';
+import { unchecked } from '../unchecked-inputs.ts';
 import { callsOf, childrenOf, isImmediate, kindOf, type Work } from './plan.ts';
 import { eventOf, type Outcome, type Program, sendsOf, WORK_SCHEMA } from './program.ts';
 
@@ -87,8 +88,7 @@ export function walletOf(program: Program) {
     ...program.optionsOf('Wallet', troupe.upgradeState),
     state: program.initial,
     retry: isEndless ? { ...program.retryPolicy, ...ENDLESS } : program.retryPolicy,
-    inputs: program.has('schemas') ? { note: WORK_SCHEMA, run: WORK_SCHEMA } : undefined,
-    internal: [ring, 'refused', 'tick'],
+    inputs: program.has('schemas') ? { note: WORK_SCHEMA, run: WORK_SCHEMA } : unchecked('note', 'run'),
     publicState: ({ applied }: any) => ({ applied }),
     queries: { tokens: (scope: any) => Object.keys(coverage.watch('scope', scope).state.applied) },
     mutations: {

@@ -3,6 +3,7 @@
 import { assign, fromPromise, setup } from 'xstate';
 import { z } from 'zod';
 import { askActor, defineHandlers, defineKind, refuse, stepCaller } from '../../../library/actors/index.ts';
+import { unchecked } from '../unchecked-inputs.ts';
 import type { Call } from './library-call.ts';
 
 export const THROWS = 13;
@@ -101,6 +102,7 @@ function walletOf({ replica, release, checkpoint }: Site) {
     state: { total: 0, ...(release > 1 && { currency: 'EUR' }) },
     subscribes: subscribes('Wallet'),
     inputs: {
+      ...unchecked('open', 'like', 'statement'),
       pay: z.object({ id: z.string(), cents: z.number().int(INVALID), user: z.string().optional() }),
     },
     handlers: {
@@ -126,6 +128,7 @@ function tillOf({ replica, release, checkpoint }: Site) {
     state: { total: 0, ...(release > 1 && { currency: 'EUR' }) },
     subscribes: subscribes('Till'),
     inputs: {
+      ...unchecked('open', 'like', 'statement'),
       pay: z.object({ id: z.string(), cents: z.number().int(INVALID), user: z.string().optional() }),
     },
     queries: { where: () => replica },

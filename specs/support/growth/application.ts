@@ -4,6 +4,7 @@ import { App } from '../../../library/actors/app.ts';
 import { actorOf, defineHandlers, defineKind, defineLog } from '../../../library/actors/index.ts';
 import { createHandler } from '../../../library/http/handler.ts';
 import { silentTrace } from '../../../messaging/system/index.ts';
+import { unchecked } from '../unchecked-inputs.ts';
 import { meteredService } from './service.ts';
 
 export const SIZES = {
@@ -99,6 +100,7 @@ const storyKind = (pause: () => Promise<unknown>) =>
   defineHandlers({
     kind: 'Story',
     state: {},
+    inputs: unchecked('post'),
     log: defineLog<string>(),
     publicLog: (text) => text,
     publicProgress: true,

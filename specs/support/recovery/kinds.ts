@@ -9,6 +9,7 @@ import {
   defineKind,
 } from '../../../library/actors/index.ts';
 import { shardOf } from '../../../messaging/identity.ts';
+import { unchecked } from '../unchecked-inputs.ts';
 
 export const SHARDS = 2;
 export const STREAM = { name: 'INPUTS', subjects: ['inputs.>'] };
@@ -66,6 +67,7 @@ export function kindsOf({ concurrency, callsPeer, fanOut, archivedBytes }: Desig
     publicState: ({ last }) => ({ last }),
     concurrency,
     subscribes: subscribes('rooms'),
+    inputs: unchecked('post'),
     presence: { joined: 'joined', left: 'left' },
     mutations: {
       // The caller is the name of an operation. After a fault it can join again.

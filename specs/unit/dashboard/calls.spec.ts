@@ -70,7 +70,7 @@ test('[long] each sort of call has its caller, outcome, changes and caused work'
     { label: 'delayed send', to: MAILER },
     { label: 'dispatch', method: 'ship' },
   ]);
-  expect(owner.methods).toContainEqual({ name: 'remind', sort: 'mutation', isInternal: true });
+  expect(owner.methods).toContainEqual({ name: 'remind', sort: 'mutation' });
   expect(await callsOf(cluster, WALLET)).toMatchObject([{ from: ORDER, input: '5', result: '9995' }]);
 });
 

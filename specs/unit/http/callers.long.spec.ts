@@ -1,11 +1,13 @@
 // What one HTTP caller can learn of another's requests and actors, and what a page knows after a lost reply.
 import { type App, defineHandlers, type Handler, serve } from 'troupe/actors';
 import { remoteActor } from 'troupe/browser';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 import { answer, Cart, call, ORIGIN, snapshotsIn } from './cart.ts';
 
 const Shop = defineHandlers({
   kind: 'Shop',
   state: { issued: 0 },
+  inputs: unchecked('issue', 'like', 'fail'),
   handlers: {
     issue: async ({ state }) => `voucher ${++state.issued}`,
     like: async () => 'liked',

@@ -2,6 +2,7 @@
 import { defineHandlers, defineKind, defineLog, serve } from 'troupe/actors';
 import { remoteActor, remoteLog } from 'troupe/browser';
 import { assign, setup } from 'xstate';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 import { eventually, follow, siteOf, unfollowAll } from './site.ts';
 
 const Beats = defineLog<string>();
@@ -55,6 +56,7 @@ test('a page sees a handler run, and keeps the object of an unchanged context', 
     kind: 'Desk',
     state: { users: ['ada'], beats: 0 },
     publicState: ({ users }) => ({ users }),
+    inputs: unchecked('beat'),
     handlers: { beat: async ({ state }) => ++state.beats },
   });
   await using app = await serve({ kinds: [Desk] });

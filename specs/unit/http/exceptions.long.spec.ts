@@ -3,6 +3,7 @@ import { type App, defineHandlers, defineKind, defineLog, serve } from 'troupe/a
 import { assign, createMachine, fromPromise } from 'xstate';
 import { z } from 'zod';
 import { PAGE } from '../../../schemas/custom/page-protocol.ts';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 import { call } from './cart.ts';
 import { SILENT } from './site.ts';
 
@@ -14,7 +15,13 @@ const fail = (): never => {
 };
 
 const functions = (options: object) => (kind: string) =>
-  defineHandlers({ kind, state: {}, handlers: { async go() {} }, ...options } as any);
+  defineHandlers({
+    kind,
+    state: {},
+    inputs: unchecked('go'),
+    handlers: { async go() {} },
+    ...options,
+  } as any);
 const machine =
   (go: object, options = {}, states = {}) =>
   (kind: string) =>

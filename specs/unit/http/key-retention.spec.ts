@@ -1,10 +1,12 @@
 // An `Idempotency-Key` that a caller has chosen lasts for a day, and one that a page has generated for two minutes.
 import { defineHandlers, serve } from 'troupe/actors';
 import { PAGE } from '../../../schemas/custom/page-protocol.ts';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 
 const Wallet = defineHandlers({
   kind: 'Wallet',
   state: { cents: 0 },
+  inputs: unchecked('credit', 'topUp'),
   mutations: { credit: ({ state }) => (state.cents += 1) },
   handlers: { topUp: async ({ state }) => (state.cents += 1) },
 });

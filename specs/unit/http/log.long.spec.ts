@@ -5,6 +5,7 @@ import { type RemoteLogOptions, remoteLog } from 'troupe/browser';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { editLog, Journal, Lines } from '../../support/log-kinds.ts';
 import { LogCopy, LogModel } from '../../support/log-model.ts';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 import { answer, call, cartMachine } from './cart.ts';
 import { eventually, follow, SILENT, siteOf, unfollowAll } from './site.ts';
 
@@ -14,6 +15,7 @@ const Board = defineHandlers({
   state: {},
   log: Posts,
   publicLog: ({ text }) => (text === 'hidden' ? undefined : { text }),
+  inputs: unchecked('post', 'keep'),
   handlers: {
     post: ({ log }, texts: string[]) => log.append(...texts.map((text) => ({ text, address: 'private' }))),
     keep: ({ log }, keep: number) => log.trim({ keep }),
@@ -26,6 +28,7 @@ const Draft = defineHandlers({
   state: {},
   log: Lines,
   publicLog: (line) => (isShown(line) ? line : undefined),
+  inputs: unchecked('edit'),
   handlers: { edit: editLog },
 });
 

@@ -2,6 +2,7 @@
 import { type App, defineHandlers, type Handler, serve } from 'troupe/actors';
 import { remoteActor } from 'troupe/browser';
 import { z } from 'zod';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 import { Cart } from './cart.ts';
 import { eventually, follow, SILENT, siteOf, unfollowAll } from './site.ts';
 
@@ -10,7 +11,10 @@ const Room = defineHandlers({
   kind: 'Room',
   state: { posts: [] as string[], secret: 'private', beats: 0 },
   publicState: ({ posts }) => ({ posts }),
-  inputs: { remind: z.string().transform((text) => new Date(text)) },
+  inputs: {
+    ...unchecked('newest', 'nothing', 'beat', 'undo', 'post', 'hold', 'fail'),
+    remind: z.string().transform((text) => new Date(text)),
+  },
   mutations: {
     beat: ({ state }) => ++state.beats,
     undo: ({ state, refuse }, count: number = 1) =>

@@ -4,6 +4,7 @@ import { assign, createMachine } from 'xstate';
 import { z } from 'zod';
 import { explore } from '../../../lab/explore/explore.ts';
 import { eventSchemaOf } from '../../../library/http/openapi.ts';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 
 const roomOf = (freesLock: boolean) =>
   defineHandlers({
@@ -22,7 +23,7 @@ const roomOf = (freesLock: boolean) =>
       },
     },
     queries: { has: ({ state }, user: string) => state.online.includes(user), me: ({ caller }) => caller },
-    inputs: { has: z.string() },
+    inputs: { ...unchecked('me', 'lock'), has: z.string() },
     presence: { joined: 'enter', left: 'exit' },
   });
 

@@ -10,6 +10,7 @@ import { PATCH } from '../../../schemas/custom/page-protocol.ts';
 import { range } from '../../support/growth/application.ts';
 import { meteredService } from '../../support/growth/service.ts';
 import { injectLimits } from '../../support/limits.ts';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 import { webProcess } from '../../support/web-processes.ts';
 
 /** The time within which the followers of a dead process have left. */
@@ -44,6 +45,7 @@ const SORTS = {
       log: defineLog<string>(),
       publicLog: (text) => text,
       presence: hasPresence ? presence : undefined,
+      inputs: unchecked('joined', 'left', 'post', 'work'),
       mutations: {
         joined({ state, caller, refuse }) {
           if (caller === unwelcome?.[0]) throw new Error('a bug');

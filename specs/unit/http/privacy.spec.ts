@@ -4,8 +4,10 @@ import { remoteActor } from 'troupe/browser';
 import { setup } from 'xstate';
 import { z } from 'zod';
 import { KindEvents } from '../../../lab/explore/events.ts';
+import { openApiOf } from '../../../library/http/openapi.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { meteredService } from '../../support/growth/service.ts';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 import { webProcess } from '../../support/web-processes.ts';
 import { answer, Cart, call, snapshotsIn } from './cart.ts';
 import { eventually, follow, SILENT, siteOf, unfollowAll } from './site.ts';
@@ -16,6 +18,7 @@ const raise = (error: unknown): never => {
 const Vault = defineHandlers({
   kind: 'Vault',
   state: {},
+  inputs: unchecked('peek', 'open'),
   mutations: { open: () => raise(new Error('hunter2')) },
   queries: { peek: () => raise(new Error('hunter2')) },
 });
@@ -30,7 +33,7 @@ const FOREIGN = {
   machine: ({ call }: any) => call(Cart, 'v').throw(),
   wrapped: (scope: any) => open(scope).catch((error) => raise(new RangeError(`failed: ${error}`))),
   text: (scope: any) => open(scope).catch((error) => raise(error.message)),
-  client: () => Vault.of(app, 'v').open(),
+  client: ({ key }: any) => Vault.of(app, 'v').open(undefined, { requestId: key }),
 };
 const OWN = {
   own: () => raise(new RangeError('mine')),
@@ -39,6 +42,7 @@ const OWN = {
 };
 const functions = {
   state: {},
+  inputs: unchecked(...Object.keys({ ...FOREIGN, ...OWN }), 'mutate', 'read'),
   handlers: { ...FOREIGN, ...OWN },
   mutations: { mutate: OWN.own },
   queries: { read: OWN.own },
@@ -59,7 +63,8 @@ const Asker = defineKind({
 const Seat = defineHandlers({
   kind: 'Seat',
   state: { releases: 0 },
-  internal: ['release', 'releases'],
+
+  inputs: unchecked('hold'),
   mutations: {
     hold: ({ timers }) => timers.set('hold', 1).release(),
     release: ({ state }) => ++state.releases,
@@ -69,9 +74,9 @@ const Seat = defineHandlers({
 const Usher = defineHandlers({
   kind: 'Usher',
   state: {},
-  internal: ['release'],
-  inputs: { release: z.string() },
-  handlers: { hold: async () => {}, release: ({ call }, id) => call(Seat, id).release() },
+
+  inputs: { hold: z.void() },
+  handlers: { release: ({ call }, id: string) => call(Seat, id).release(), hold: async () => {} },
 });
 
 let app: App;
@@ -184,11 +189,11 @@ test('pages that follow an unused ID see its first actor only if they are still 
   expect(eves.flat().filter(({ exists }) => exists)).toEqual([]);
 });
 
-describe('internal methods', () => {
+describe('methods that are not in inputs', () => {
   test('timers and actors call them, and pages cannot', async () => {
     const { url, fetch } = siteOf(handlerWith());
     const seat = remoteActor<typeof Seat>(`${url}/seats/a`, { fetch });
-    const refusal = { status: 403, message: expect.stringContaining('is internal') };
+    const refusal = { status: 403, message: expect.stringContaining('has no schema in the inputs') };
     // @ts-expect-error: it is internal.
     await expect(seat.call.release()).rejects.toMatchObject(refusal);
     // @ts-expect-error: it is internal.
@@ -198,14 +203,13 @@ describe('internal methods', () => {
     expect(await Usher.of(app, 'u').release('a')).toBe(1);
     await seat.call.hold();
     await eventually(async () => expect(await Seat.of(app, 'a').releases()).toBe(2));
-    await expect(Usher.of(app, 'u').release(1 as never)).rejects.toMatchObject({ code: 'BAD_REQUEST' });
   });
 
   test('are refused through a web tier whose older kind lacks them', async () => {
     const service = meteredService();
     await service.run(service.start([Seat]));
     const web = webProcess(service, 'web', [
-      defineHandlers({ kind: 'Seat', state: {}, mutations: { hold() {} } }),
+      defineHandlers({ kind: 'Seat', state: {}, inputs: unchecked('hold'), mutations: { hold() {} } }),
     ]);
     const post = (path: string, type: string) => service.run(web.post(`seats/s/${path}`, 'ada', { type }));
     for (const path of ['send', 'ask', 'ask?until=returned'])
@@ -215,17 +219,19 @@ describe('internal methods', () => {
     await service.run(service.stop());
   });
 
-  test('OpenAPI and the clients of explore omit them', async () => {
+  test('OpenAPI omits them, and the clients of explore call them', async () => {
     for (const kind of [Seat, Usher]) {
       const document = await (await call(handlerWith({ kinds: [kind] }), 'openapi.json')).text();
       expect([document.includes('"hold"'), document.includes('release')]).toEqual([true, false]);
-      expect([...new KindEvents(kind).types.keys()]).toEqual(['hold']);
+      expect([...new KindEvents(kind).types.keys()]).toContain('release');
     }
+    const Closed = defineHandlers({ kind: 'Seat', state: {}, mutations: { release() {} } });
+    expect(JSON.stringify(openApiOf([Closed], '/actors'))).toContain('"SeatEvent":{"not":{}}');
   });
 
-  test('a name without a function is refused', () => {
-    expect(() => defineHandlers({ kind: 'Typo', ...functions, internal: ['mutat'] })).toThrow(
-      'Typo: internal: "mutat" is neither',
+  test('the option internal is refused, since deleting it can open a method', () => {
+    expect(() => defineHandlers({ kind: 'Old', ...functions, internal: ['mutate'] } as never)).toThrow(
+      'delete the option internal, and remove its methods from inputs',
     );
   });
 });

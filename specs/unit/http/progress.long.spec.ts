@@ -12,6 +12,7 @@ import {
 import { remoteActor } from 'troupe/browser';
 import { assign, createActor, fromPromise, setup, toPromise } from 'xstate';
 import { systemClock } from '../../../messaging/system/index.ts';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 import { answer, call } from './cart.ts';
 import { eventually, follow, SILENT, siteOf, unfollowAll } from './site.ts';
 
@@ -44,6 +45,7 @@ const Clerk = defineHandlers({
   kind: 'Clerk',
   state: {},
   publicProgress: true,
+  inputs: unchecked('start'),
   handlers: { start: ({ progress }) => run(progress('answer')) },
 });
 

@@ -3,6 +3,7 @@ import { type App, defineHandlers, type Handler, type HandlerOptions, serve } fr
 import { remoteActor } from 'troupe/browser';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { PAGE } from '../../../schemas/custom/page-protocol.ts';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 import { answer, Cart, call, ORIGIN } from './cart.ts';
 import { eventually, follow, SILENT, siteOf, unfollowAll } from './site.ts';
 
@@ -10,6 +11,7 @@ const jobs: (() => void)[] = [];
 const Desk = defineHandlers({
   kind: 'Desk',
   state: { done: 0 },
+  inputs: unchecked('done', 'work', 'double'),
   queries: { done: ({ state }) => state.done },
   handlers: {
     async work({ state }) {

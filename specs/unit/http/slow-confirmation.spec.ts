@@ -2,6 +2,7 @@
 import { defineHandlers, serve } from 'troupe/actors';
 import { Confirmations } from '../../../actors/machines/handlers/confirmations.ts';
 import { remoteActor } from '../../../browser/index.ts';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 import { SILENT } from './site.ts';
 
 const ACTOR = 'http://site.test/actors/wallets/a';
@@ -24,7 +25,12 @@ const CALLERS: Record<string, Caller> = {
 async function endOf(caller: string, failsAfterMs: number, confirmMs: number) {
   let fail!: (error: Error) => void;
   const failure = new Promise<void>((_, reject) => (fail = reject));
-  const Wallet = defineHandlers({ kind: 'Wallet', state: {}, handlers: { pay: () => failure } });
+  const Wallet = defineHandlers({
+    kind: 'Wallet',
+    state: {},
+    inputs: unchecked('pay'),
+    handlers: { pay: () => failure },
+  });
   await using app = await serve({ kinds: [Wallet], time: 'virtual', logger: SILENT });
   const { confirm } = Confirmations.prototype;
   jest.spyOn(Confirmations.prototype, 'confirm').mockImplementation(async function (this: any, ...args) {

@@ -3,6 +3,7 @@ import { actorOf, defer, defineHandlers, defineKind, stepCaller } from 'troupe/a
 import { assign, createMachine, sendTo } from 'xstate';
 import { decodeReply, encode } from '../../../messaging/envelope.ts';
 import { meteredService } from '../../support/growth/service.ts';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 import { webProcess } from '../../support/web-processes.ts';
 
 const ADA = 'Ada "💡"\r\n.>';
@@ -43,6 +44,7 @@ const Desk: any = defineHandlers({
   kind: 'Desk',
   state: { by: [] as unknown[] },
   retry: { attempts: 2 },
+  inputs: unchecked('who', 'by', 'stamp', 'sign', 'pass'),
   mutations: { stamp: signed },
   handlers: {
     async sign(scope) {

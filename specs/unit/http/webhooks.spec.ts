@@ -1,5 +1,6 @@
 // A webhook that repeats its event after a passing fault has it applied once, under default options.
 import { defineHandlers, serve } from 'troupe/actors';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
@@ -12,6 +13,7 @@ async function start(options = {}) {
   const Wallet: any = defineHandlers({
     kind: 'Wallet',
     state: { cents: 0 },
+    inputs: unchecked('cents', 'mutation', 'fee', 'handler', 'saga'),
     queries: { cents: ({ state }) => state.cents },
     mutations: { mutation: credit, fee: ({ state }) => ++state.cents },
     handlers: {

@@ -2,6 +2,7 @@
 
 import { defer, defineHandlers, defineKind, refuse as refuseAction, serve } from 'troupe/actors';
 import { assign, createMachine, fromPromise } from 'xstate';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 import { startKinds } from '../../support/user-kinds.ts';
 
 async function start() {
@@ -25,6 +26,7 @@ async function start() {
   const Account: any = defineHandlers({
     kind: 'Account',
     state: { booked: [] as unknown[] },
+    inputs: unchecked('now', 'book', 'note', 'pass', 'plan', 'pay', 'wait'),
     queries: { now: ({ now }) => now },
     mutations: {
       book,

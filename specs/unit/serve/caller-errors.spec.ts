@@ -4,6 +4,7 @@ import { createMachine } from 'xstate';
 import { remoteActor } from '../../../browser/index.ts';
 import { clientOf } from '../../../client/index.ts';
 import { systemClock, systemRandom } from '../../../messaging/system/index.ts';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 
 const decline = (): void => {
   throw Object.assign(new RangeError('declined'), { bank: 'b1' });
@@ -11,6 +12,7 @@ const decline = (): void => {
 const Order = defineHandlers({
   kind: 'Order',
   state: {},
+  inputs: unchecked('total', 'add', 'cancel', 'place', 'hang'),
   queries: { total: decline },
   mutations: { add: decline, cancel: ({ refuse }) => refuse('shipped') },
   handlers: { place: async () => decline(), hang: () => new Promise<void>(() => {}) },
@@ -71,6 +73,7 @@ test.each([undefined, 1])('with concurrency %s, a call in a handler has its call
     kind: 'Shop',
     state: {},
     concurrency,
+    inputs: unchecked('buy'),
     handlers: {
       async buy({ call }): Promise<void> {
         // Neither is an unhandled rejection.
@@ -134,6 +137,7 @@ test('warnings name the actor, and equal failures of HTTP requests are still log
     kind: 'Shop',
     state: {},
     retry: { attempts: 1, timeoutMs: 5_000 },
+    inputs: unchecked('order', 'hang'),
     mutations: { order: ({ send }) => void send(Order, 'unserved').add() },
     handlers: { hang: () => new Promise<void>(() => {}) },
   });

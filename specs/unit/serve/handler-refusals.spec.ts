@@ -4,6 +4,7 @@ import { remoteActor } from 'troupe/browser';
 import { assign, createMachine, setup } from 'xstate';
 import { PER_KIND } from '../../../actors/user-kinds/dead-letters/retention.ts';
 import { injectLimits } from '../../support/limits.ts';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 
 const REFUSED = { code: 'CONFLICT', message: 'no funds', details: { refused: true } };
 
@@ -18,6 +19,7 @@ async function start(retry?: object) {
     kind: 'Wallet',
     state: { cents: 10 },
     retry,
+    inputs: unchecked('statement', 'pay', 'credit', 'relay', 'forward', 'uncaught', 'misuse'),
     queries: { statement: ({ refuse }) => refuse('no funds') },
     handlers: {
       async pay({ state, send, attempt, refuse }, cents: number) {

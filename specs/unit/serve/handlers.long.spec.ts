@@ -2,11 +2,13 @@
 import { defineHandlers, serve } from 'troupe/actors';
 import { remoteActor } from 'troupe/browser';
 import { MemoryBucket } from '../../../messaging/memory/bucket.ts';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 import { startKinds } from '../../support/user-kinds.ts';
 
 const Cart = defineHandlers({
   kind: 'Cart',
   state: { cents: 0, tags: new Set<string>(), extra: undefined as unknown },
+  inputs: unchecked('add', 'tag', 'fail', 'keep', 'text'),
   handlers: {
     add: async ({ state }, cents: number) => (state.cents += cents),
     async tag({ state, id }, { name, at }: { name: string; at: Date }) {

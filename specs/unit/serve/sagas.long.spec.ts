@@ -11,6 +11,7 @@ import {
 } from '../../../library/actors/index.ts';
 import { injectLimits } from '../../support/limits.ts';
 import { fail, named, sagaBank, Wallet } from '../../support/saga-bank.ts';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const RERUNS = { requestIds: { retention: '72h' } };
@@ -177,7 +178,13 @@ test.each(['at once', 'in a late repeat'])(
 );
 
 test('a page does not learn the calls, and is not told that nothing was applied', async () => {
-  const Shop = defineHandlers({ kind: 'Shop', state: {}, handlers: { pay: debitAndFail }, ...RERUNS });
+  const Shop = defineHandlers({
+    kind: 'Shop',
+    state: {},
+    inputs: unchecked('pay'),
+    handlers: { pay: debitAndFail },
+    ...RERUNS,
+  });
   await using app = await serve({ kinds: [Wallet, Shop], time: 'virtual', logger });
   const headers = { 'content-type': 'application/json', 'idempotency-key': 'k' };
   const request = new Request('http://localhost/actors/shops/a/ask', {

@@ -15,6 +15,7 @@ import { tracerOf } from '../../../messaging/telemetry/opentelemetry.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 import { POD_KINDS } from '../../support/kind-sets.ts';
 import { ancestry } from '../../support/telemetry.ts';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 
 const TRACE_ID = '4bf92f3577b34da6a3ce929d0e0e4736';
 const exporter = new InMemorySpanExporter();
@@ -65,6 +66,7 @@ function pathsTo(name: string): string[] {
 const Bank = defineHandlers({
   kind: 'Bank',
   state: {},
+  inputs: unchecked('book', 'login'),
   handlers: {
     book: (_, name: string) => query(name),
     async login() {
