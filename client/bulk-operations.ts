@@ -52,7 +52,8 @@ export async function startOperation(
   } catch (error) {
     if (!hasCode(error, 'ALREADY_EXISTS')) throw error;
     const stored = await getOperation(requester, id);
-    const compared = (one: object) => JSON.parse(JSON.stringify({ ...one, ...UNCOMPARED }));
+    const compared = (one: BulkOperationSpec) =>
+      JSON.parse(JSON.stringify({ ...one, ...UNCOMPARED, body: one.body && JSON.parse(one.body) }));
     if (sameJson(compared(stored.spec!), compared(spec))) return;
     const what = `${stored.spec!.dryRun ? 'dry run' : 'operation'} that differs from this one`;
     const text = `the name "${id.name}" belongs to an earlier ${what}: choose another name`;

@@ -19,7 +19,7 @@ const ROUTE_MS = 10_000;
 const MAX_EVENT_BYTES = 64 * 1024;
 /** An owner that has crashed delays a wait by at most this time. */
 const WAIT_TIMEOUT_MS = HOLD_MS + 1_000;
-const ROUTED_OPTIONS: ReadonlySet<string> = new Set(['requestId', 'isIdGenerated', 'caller']);
+const ROUTED_OPTIONS: ReadonlySet<string> = new Set(['requestId', 'isIdGenerated', 'caller', 'credentials']);
 
 export type RequestBus = Pick<Bus, 'request'>;
 
@@ -65,10 +65,11 @@ export class DirectRoutes {
 
   /** Takes the place of the bus for the first copy of an event's API request. */
   busFor({ verb, id, isMinimal, options: asked }: DirectEvent, confirms = false): RequestBus {
-    const { until, caller, isIdGenerated } = (asked ?? {}) as Record<string, unknown>;
+    const { until, caller, credentials, isIdGenerated } = (asked ?? {}) as Record<string, unknown>;
     const options = (caller ? asciiJson : JSON.stringify)({
       until,
       caller,
+      credentials,
       isIdGenerated,
       mustHandle: verb === 'ask',
       wants: isMinimal ? 'nothing' : undefined,

@@ -131,10 +131,8 @@ async function sendRequest(
 ): Promise<ApiResponse> {
   const { bus, subjects, session } = requester;
   const { verb, id, body } = request;
-  const { requestId, isIdGenerated, mustBePublic, ...options } = (request.options ?? {}) as Record<
-    string,
-    unknown
-  >;
+  const { requestId, isIdGenerated, mustBePublic, credentials, ...options } = (request.options ??
+    {}) as Record<string, unknown>;
   // Any other verb refuses the option.
   const caller = verb === 'send' || verb === 'ask' ? options.caller : undefined;
   if (caller !== undefined) options.caller = undefined;
@@ -144,6 +142,7 @@ async function sendRequest(
   if (requestId !== undefined) headers[HEADER.id] = checkedId(requestId);
   if (isIdGenerated) headers[HEADER.generatedId] = '1';
   if (mustBePublic) headers[HEADER.public] = '1';
+  if (credentials) headers[HEADER.credentials] = String(credentials);
   if (caller !== undefined) headers[HEADER.caller] = callerHeader(caller);
   const confirms = request.isCall && !mayNotConfirm.has(session);
   if (request.isMinimal) headers[HEADER.prefer] = MINIMAL_REPLY;

@@ -12,6 +12,8 @@ export const HEADER = {
   generatedId: 'Troupe-Generated-Id',
   /** On an event from `app.handler()`: its actor refuses it if it calls an internal method. */
   public: 'Troupe-Public',
+  /** On an event from `app.handler()` that has a key and no caller: the digest of the sender's credentials. */
+  credentials: 'Troupe-Credentials',
   /** The number of a write in its sender's session; see `session.ts`. */
   session: 'Troupe-Session',
   /** The sender: `host/h1`, `node/n1`, `pods.default.web`. */

@@ -33,6 +33,7 @@ const PASSED_HEADERS = [
   HEADER.session,
   HEADER.generatedId,
   HEADER.public,
+  HEADER.credentials,
   HEADER.timeout,
   HEADER.commandTimeout,
   HEADER.dial,

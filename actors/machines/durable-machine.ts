@@ -117,6 +117,8 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
     },
     attach: (actor) => new (handlers ? HandlersActor : DurableActor)(definition, rules, host, actor),
     keepsReplies: true,
+    // Clients add other fields to a call, such as `call` and `throws`.
+    inputOf: (event) => (handlers ? [event.type, event.input] : event),
     repeatReply(request, record) {
       if (!handlers) return replyTo(definition, request, record);
       checkRebuiltReply(definition, request, record);

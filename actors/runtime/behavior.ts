@@ -64,6 +64,8 @@ export interface Behavior {
 
   /** Called once for each activation. */
   attach(actor: ActorHandle): Decider;
+  /** The part of an event that a repeat with the same request ID must have. Default: only writes are compared. */
+  inputOf?(event: ActorEvent): unknown;
   /** Rebuilds the value of the reply to a duplicate, from the record that its first copy stored. */
   repeatReply(request: Pick<ActorMessage, 'event' | 'options'>, stored: LoadedRecord): unknown;
   /** Shows the object of a reply at its revision. Default: as it is stored. */

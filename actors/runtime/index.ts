@@ -24,7 +24,7 @@ export {
 } from './ledger/outcomes.ts';
 export type { Completion, PendingRequest } from './ledger/pending.ts';
 export type { KeyRetention } from './ledger/receipts.ts';
-export { digestOfJson } from './ledger/request-shape.ts';
+export { digestOfJson, digestOfWrite } from './ledger/request-shape.ts';
 export { type ActorLimits, DEFAULT_LIMITS, RUNTIME_LIMITS, type RuntimeLimits } from './limits.ts';
 export {
   type ActorEvent,

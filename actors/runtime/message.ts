@@ -65,6 +65,8 @@ export interface ActorMessage {
   /** The time at which the sender stops waiting for the reply, on this host's monotonic clock. */
   readonly untilMs?: number;
   readonly options?: Readonly<Record<string, unknown>>;
+  /** @internal Set when it is delivered, to compare a repeat with the first request (ledger/request-shape.ts). */
+  readonly digest?: string | undefined;
   /** @internal The `receipt` of an earlier reply. If that is still its outcome, the request is decided again. */
   readonly replaces?: number;
   /** The size on the bus. Absent for messages from this host, which limits the bytes of API requests itself. */

@@ -90,7 +90,10 @@ export class Replica implements Tier {
     const host = this.#hosts[0]!;
     // A limited credential cannot read the answer, so the cluster's hosts report it.
     if (host.objects) await succeedsWithin(host.world.clock, LOSSES_MS, host.losses.refresh());
-    return [WriteFailures.of(host).warning, host.losses.warning].filter((one) => one !== undefined);
+    const ofActors = this.#hosts.flatMap(({ catalog, world }) => catalog.warnings(world.clock));
+    return [WriteFailures.of(host).warning, host.losses.warning, ...ofActors].filter(
+      (one) => one !== undefined,
+    );
   }
 
   families(): Promise<Family[]> {

@@ -31,7 +31,7 @@ export interface Call {
   readonly caller?: string | undefined;
   readonly options: { requestId?: string; until?: string[]; withinMs?: number };
   /** Not in `options`: the page's stream may be at a replica of the last release, which refuses an unknown one. */
-  readonly flags?: { isIdGenerated?: true; mustBePublic?: true };
+  readonly flags?: { isIdGenerated?: true; mustBePublic?: true; credentials?: string };
   /** The caller has asked not to wait for the state. */
   readonly isAsync: boolean;
 }

@@ -1,6 +1,6 @@
 // Serves an application's actors over HTTP, as a function from a Request to a Response. Any replica can answer any
 // request. No actor is read or sent to before `authorize` has allowed it.
-import { isInternalMethod } from '../../actors/machines/index.ts';
+import { internalMethodText, isInternalMethod } from '../../actors/machines/index.ts';
 import type { DurableKind } from '../../actors/resources/index.ts';
 import { resolveActor } from '../../messaging/actor-address.ts';
 import { keyOf } from '../../messaging/identity.ts';
@@ -21,6 +21,7 @@ import {
 import { type HandlerParts, type Services, servicesOf } from './parts.ts';
 import {
   type BodyReader,
+  credentialsIn,
   decodedSegment,
   eventIn,
   lastEventIdIn,
@@ -118,7 +119,7 @@ class Routes {
     const { refusal, caller } = await authorizationOf(this.#services.settings, request, access);
     if (refusal) return refusal;
     if (event && isInternalMethod(definition, event.type))
-      return forbiddenResponse(`"${event.type}" is internal, so it cannot be called over HTTP`);
+      return forbiddenResponse(internalMethodText(event.type));
     const target = { definition, id: resolveActor(definition.kind, { namespace, id: actor.id }) };
     const { counted, inTime } = this.#services;
     if (!verb) return counted(() => inTime(this.#get(target)));
@@ -136,6 +137,8 @@ class Routes {
     const requestId = requestIdIn(request, event, caller);
     // Only a call with a key can be repeated in a stream.
     const page = requestId === undefined ? undefined : pageIn(request);
+    // A page's keys are random. Any other key can also be chosen by another user.
+    const credentials = requestId && !page && !caller ? credentialsIn(request, requestId) : undefined;
     // During a deploy, only the actor may know that a new method is internal.
     const mustBePublic = definition.kind.functions?.has(event.type) === false || undefined;
     const call: Call = {
@@ -144,7 +147,7 @@ class Routes {
       arrivedAt,
       caller: boundedCaller(caller),
       options: { requestId, ...wait },
-      flags: { isIdGenerated: page && true, mustBePublic },
+      flags: { isIdGenerated: page && true, mustBePublic, credentials },
       isAsync: wait.until !== undefined && /\brespond-async\b/i.test(request.headers.get('prefer') ?? ''),
     };
     if (page?.channel !== undefined) return this.#stream(request, target, access, { type: 'call', call });

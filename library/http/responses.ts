@@ -38,8 +38,9 @@ export function errorResponse(
 ): JsonResponse {
   const { code, message, details } = error instanceof TroupeError ? error : new TroupeError('INTERNAL', '');
   const { http, about } = ERRORS[code];
-  // A handler that has thrown after calls is partly applied, so neither value would be true.
-  const applied = details.applied === true || (isOutcome && !details.calls ? false : undefined);
+  // A handler that has thrown after calls is partly applied. A key that was used has the outcome of its first request.
+  const isNotApplied = isOutcome && !details.calls && !details.isIdUsed;
+  const applied = details.applied === true || (isNotApplied ? false : undefined);
   const shown =
     code === 'INTERNAL'
       ? 'an internal error; see the log of the server'

@@ -28,10 +28,16 @@ async function expectPaid(run: CellRun): Promise<void> {
   expect(await run.total()).toBe(CENTS);
 }
 
-/** A failure is stored too, so a valid payment with its key gets it again. */
+/** A repeat gets the first outcome, and another amount under the same key is refused. */
+async function expectRepeated(run: CellRun, outcome: Seen): Promise<void> {
+  if (run.caller.isKeyless) return;
+  run.expect(await run.request(9_999), { code: 'INVALID', text: containing('was used with another input') });
+  run.expect(await run.request(run.script.cents), outcome);
+}
+
 async function expectFailed(run: CellRun, failure: Seen): Promise<void> {
   run.expect(await run.outcome(), failure);
-  if (!run.caller.isKeyless) run.expect(await run.request(CENTS), failure);
+  await expectRepeated(run, failure);
   expect(await run.total()).toBe(0);
 }
 
@@ -60,7 +66,7 @@ const SCRIPTS: Record<Cell['outcome'], Script> = {
       await expectPaid(run);
       const wallet = run.round.kinds[run.kind].of?.(run.round.observer, run.id);
       await Promise.all([wallet?.statement(), wallet?.statement()]);
-      run.expect(await run.request(9_999), receiptOf(run));
+      await expectRepeated(run, receiptOf(run));
       expect(await run.total()).toBe(CENTS);
     },
   },
@@ -78,7 +84,7 @@ const SCRIPTS: Record<Cell['outcome'], Script> = {
       if (!run.hasWork) await expectPaid(run).then(() => run.actor.delete());
       const outcome = run.hasWork ? { code: 'UNREACHABLE', applied: true } : receiptOf(run);
       run.expect(await run.outcome(), outcome);
-      if (!run.caller.isKeyless) run.expect(await run.request(9_999), outcome);
+      await expectRepeated(run, outcome);
       await expect(run.actor.get()).rejects.toMatchObject({ code: 'NOT_FOUND' });
     },
   },

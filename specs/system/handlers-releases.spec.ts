@@ -81,6 +81,10 @@ test('[long] the client of each release calls the replica of each', async () => 
           await one.call('add', ...args, { ms }, requestId),
         );
         expect(await other.call('add', ...args, { ms }, requestId)).toEqual(results.at(-1));
+        // Only this release compares the input.
+        expect(await other.call('add', ...args, { ms, gate: '' }, requestId)).toMatchObject(
+          results.at(-1).checkout === LAST ? results.at(-1) : { code: 'INVALID' },
+        );
         expect(await one.call('add', ...args, { ms, fails: true })).toEqual(REFUSED);
       }
     expect(results).toMatchObject([1, 2, 3, 4, 5, 6, 7, 8].map((count) => ({ count })));

@@ -72,7 +72,8 @@ export function decideEvent(turn: DurableTurn, before: ActorRecord, event: AnyEv
     const { kind, metadata } = before.object;
     const what = `"${message.event.type}" in state ${JSON.stringify(step.value)}`;
     const advice = unknownMethodAdvice(definition, message.event.type);
-    throw new TroupeError('CONFLICT', `${kind} "${metadata.name}" does not handle ${what}${advice}`);
+    const text = `${kind} "${metadata.name}" does not handle ${what}${advice}`;
+    throw new TroupeError('CONFLICT', text, { details: { isUnhandled: true } });
   }
   if (isUserEvent(message)) checkUnhandled(turn, message, before);
   return { ...noChange(), object: before.object, headers: { [HEADER.result]: 'unchanged' } };

@@ -195,6 +195,8 @@ export class Callers {
     this.timer = undefined;
     for (const message of this.unanswered) {
       if (!ticket || message.id !== request?.id || message.event.type !== request.type) continue;
+      // Its turn may refuse it.
+      if (message.digest !== request.digest && request.digest !== undefined) continue;
       if (this.owner.actor.mayRerun(message)) {
         this.startTimer();
         continue;

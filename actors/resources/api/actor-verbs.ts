@@ -10,7 +10,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { asServed } from '../../../schemas/kind.ts';
 import { checkExactNumbers } from '../../../schemas/numbers.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { messageIdOf, requestIdentityOf } from '../../runtime/index.ts';
+import { digestOfWrite, messageIdOf, requestIdentityOf } from '../../runtime/index.ts';
 import { erase } from '../operations/erase.ts';
 import { type OperationRequest, operate } from '../operations/operate.ts';
 import { repairWithRefusals } from '../operations/repair-refusals.ts';
@@ -47,6 +47,7 @@ export function handleActorVerb(host: ResourceHost, request: AddressedRequest): 
       event: { type: `actor.${verb}` },
       id: messageIdOf(message.headers) ?? host.world.random.uuid(),
       from: 'api',
+      digest: verb === 'edit' ? digestOfWrite({ type: verb, body }) : undefined,
       user,
       options: { ...options, condition: message.headers[HEADER.condition] },
     },

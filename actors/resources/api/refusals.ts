@@ -13,9 +13,10 @@ export async function finalizeRefusal(
   eventType: string,
   { id, identity, withinMs }: Pick<Sender, 'id' | 'identity' | 'withinMs'>,
   error: unknown,
+  digest?: string,
 ): Promise<ActorResponse> {
   if (!mayHaveDuplicates(identity) || !isRefusal(error) || isFinal(error)) throw error;
-  const event = { type: REFUSED, eventType, status: statusOf(error) };
+  const event = { type: REFUSED, eventType, digest, status: statusOf(error) };
   return router.ask(target, event, { from: 'api', id, identity, withinMs }).catch((answer: unknown) => {
     throw isRefusal(answer) && !isFinal(answer) ? error : answer;
   });

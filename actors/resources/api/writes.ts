@@ -21,6 +21,7 @@ import { checkExactNumbers, checkNumbers } from '../../../schemas/numbers.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import {
   type ActorResponse,
+  digestOfWrite,
   messageIdOf,
   parseNumberHeader,
   requestIdentityOf,
@@ -95,7 +96,7 @@ export async function handleWrite(
     if (verb === 'create' || verb === 'apply') await checkCreation(host, definition, target);
   } catch (error) {
     if (definition === eventDefinition) throw error;
-    earlier = await finalizeRefusal(host.router, target, event.type, sender, error);
+    earlier = await finalizeRefusal(host.router, target, event.type, sender, error, digestOfWrite(event));
   }
   if (definition === eventDefinition) return send(await writeEvent(host, events, target, event, sender));
   if (hostConfirms) {
@@ -118,6 +119,7 @@ function eventOptionsOf({ headers }: Message, hostConfirms: boolean): object {
     ...((hostConfirms || headers[HEADER.prefer] === CONFIRMS_ERROR) && { confirms: true }),
     ...(headers[HEADER.prefer] === MINIMAL_REPLY && { wants: 'nothing' }),
     ...(HEADER.generatedId in headers && { isIdGenerated: true }),
+    ...(HEADER.credentials in headers && { credentials: headers[HEADER.credentials] }),
     ...(HEADER.public in headers && { mustBePublic: true }),
   };
 }

@@ -146,6 +146,7 @@ async function update(
     }),
   });
   if (writer.isDuplicate()) {
+    await writer.checkRepeat();
     const { applied, outcomes } = before.actor;
     return outcome(
       stored,

@@ -11,6 +11,7 @@ import type { ActorRecord } from '../store/record/record.ts';
 import type { View } from '../store/view/view.ts';
 import type { ActorCounts } from '../telemetry/actor-counts.ts';
 import type { MessageLog } from '../telemetry/message-log.ts';
+import type { RequestIdUsage } from '../telemetry/request-id-usage.ts';
 import type { Deadlines } from '../timers/deadlines.ts';
 
 /** The state shared by all activations of one kind. */
@@ -18,6 +19,8 @@ export interface ActorKind {
   readonly behavior: Behavior;
   readonly limits: ActorLimits;
   readonly counts: ActorCounts;
+  /** @internal */
+  readonly requestIdUsage: RequestIdUsage;
 }
 
 export interface ActivationHost {

@@ -3,12 +3,13 @@
 
 import { backgroundOf } from '../../../messaging/background-clock.ts';
 import { type ActorId, isCustomPlural, keyOf, shardOf } from '../../../messaging/identity.ts';
-import type { Timer } from '../../../messaging/ports.ts';
+import type { Clock, Timer } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Behavior } from '../behavior.ts';
 import { DEFAULT_LIMITS } from '../limits.ts';
 import { newestVersion, type ReadableVersions } from '../store/record/versions.ts';
 import { ActorCounts } from '../telemetry/actor-counts.ts';
+import { RequestIdUsage } from '../telemetry/request-id-usage.ts';
 import { Activation } from './activation.ts';
 import type { ActivationHost, ActorKind } from './activation-host.ts';
 
@@ -40,7 +41,13 @@ export class Catalog {
       if (activation.id.plural === plural) this.deactivate(activation);
     if (!behavior) return void this.kinds.delete(plural);
     const counts = this.kinds.get(plural)?.counts ?? new ActorCounts();
-    this.kinds.set(plural, { behavior, limits: { ...DEFAULT_LIMITS, ...behavior.limits }, counts });
+    const limits = { ...DEFAULT_LIMITS, ...behavior.limits };
+    this.kinds.set(plural, { behavior, limits, counts, requestIdUsage: new RequestIdUsage(behavior.name) });
+  }
+
+  /** For `health()`. */
+  warnings(clock: Clock): string[] {
+    return [...this.kinds.values()].flatMap(({ requestIdUsage }) => requestIdUsage.warning(clock) ?? []);
   }
 
   /** The record versions that these kinds can read, in the format of heartbeats. */

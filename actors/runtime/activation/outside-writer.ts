@@ -11,7 +11,7 @@ import {
   smallestOutcomes,
   withoutUserData,
 } from '../ledger/outcomes.ts';
-import { storedTypeOf } from '../ledger/request-shape.ts';
+import { refusalOfOtherRequest, storedTypeOf } from '../ledger/request-shape.ts';
 import type { ActorMessage } from '../message.ts';
 import { readMark } from '../store/compaction/compaction-mark.ts';
 import { encodeTerms, type IndexRules, indexedOf, isIndexed } from '../store/index/index-terms.ts';
@@ -58,6 +58,14 @@ export class OutsideWriter {
   /** Errors: those of {@link Ledger.find}. */
   isDuplicate(): boolean {
     return this.earlierRevision() !== undefined;
+  }
+
+  /** For a duplicate. Errors: `INVALID` if history shows that its key was used for another request. */
+  async checkRepeat(): Promise<void> {
+    const entry = await this.host.bucket.getRevision(this.key, this.earlierRevision()!);
+    const { type, body } = (entry && recordIn(entry)?.actor.outcomes?.current) ?? {};
+    const refusal = refusalOfOtherRequest({ type, digest: body }, this.message);
+    if (refusal?.ok === false) throw refusal.error;
   }
 
   /** For a duplicate, the revision that has stored its outcome. Errors: those of {@link Ledger.find}. */
@@ -115,7 +123,11 @@ export class OutsideWriter {
     const nowMs = this.host.world.clock.now();
     const entry = requestLedger.entry(message.origin.identity, message, {}, nowMs);
     const type = entry.key && storedTypeOf(message.event);
-    return { ...prune(table, nowMs), current: { ...entry, type, ...(isOutcomeOnly && { isOutcomeOnly }) } };
+    const body = entry.key && message.digest;
+    return {
+      ...prune(table, nowMs),
+      current: { ...entry, type, body, ...(isOutcomeOnly && { isOutcomeOnly }) },
+    };
   }
 
   private write(value: Uint8Array, send: (expected: number) => Promise<number>): Promise<number> {

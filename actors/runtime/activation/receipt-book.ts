@@ -15,6 +15,7 @@ import {
 import type { Completion } from '../ledger/pending.ts';
 import {
   asExtra,
+  contentOf,
   type KeyRetention,
   MAX_REPLY_BYTES,
   type NewReceipt,
@@ -29,11 +30,19 @@ import {
   digestOf,
   digestOfJson,
   formOf,
-  refusalOfOtherType,
+  refusalOfOtherRequest,
   SENT,
   storedTypeOf,
 } from '../ledger/request-shape.ts';
-import { type ActorMessage, type ActorReply, DELETE, REFUSED, type Term, termOfKey } from '../message.ts';
+import {
+  type ActorMessage,
+  type ActorReply,
+  DELETE,
+  REFUSED,
+  type Term,
+  termOfKey,
+  verbOf,
+} from '../message.ts';
 import { type AnyObject, objectRevisionOf } from '../store/record/record.ts';
 import type { ActiveActor } from './cached-record.ts';
 import { ReceiptPages } from './receipt-pages.ts';
@@ -85,8 +94,10 @@ export class ReceiptBook {
   checkRoom(message: ActorMessage): void {
     const term = termOfKey(message)!;
     const { bytes } = this.pages.usage(this.expiry(term));
+    const { kind, key, host } = this.actor;
+    kind.requestIdUsage.observe(key, bytes / this.retention.maxBytes, this.retentionMs(term), host.world);
     if (bytes < this.retention.maxBytes) return;
-    const text = `"${this.actor.key}" remembers ${bytes} bytes of request IDs`;
+    const text = `"${key}" remembers ${bytes} bytes of request IDs`;
     const options = term === 'lasting' ? ', or shorten requestIds.retention' : '';
     const advice = this.keepsReplies ? `, raise requestIds.maxBytes of its kind${options}` : '';
     throw busyError(`${text} from the last ${this.retentionMs(term) / 1_000} s; try again later${advice}`);
@@ -96,7 +107,7 @@ export class ReceiptBook {
     return this.actor.kind.behavior.keepsReplies === true;
   }
 
-  /** Replaces the key in the entry of a request with its receipt. */
+  /** Replaces the key in the entry of a request with its receipt. An unhandled event gets none. */
   entryWith(
     entry: CurrentRequest,
     message: ActorMessage,
@@ -104,29 +115,37 @@ export class ReceiptBook {
   ): CurrentRequest {
     const { cache } = this.actor;
     const term = termOfKey(message)!;
-    const type = this.keepsReplies ? storedTypeOf(message.event) : undefined;
-    const described =
-      type === undefined ? entry : { ...entry, type, body: type ? digestOfJson(message.event) : undefined };
+    const { event, digest } = message;
+    if (term === 'lasting' && digest && !verbOf(event) && isUnhandled(result, message))
+      return { ...entry, key: undefined };
+    const type = this.keepsReplies || digest ? storedTypeOf(event) : undefined;
     // The key stays while pages cannot be written, as in a full store.
-    if (this.hasMoveFailed && term === 'brief') return described;
+    if (this.hasMoveFailed && term === 'brief')
+      return { ...entry, type, body: type ? digestOfJson(event) : undefined };
     const head = [entry.key!, this.expiry(term)] as const;
-    if (type === undefined) return { ...entry, key: undefined, receipt: [...head, null] };
+    if (!this.keepsReplies)
+      return {
+        ...entry,
+        key: undefined,
+        receipt: [...head, ...contentOf(null, type, '', undefined, digest)],
+      };
     const objectRevision = result.record
       ? result.record.actor.objectRevision
       : cache.current && objectRevisionOf(cache.current);
-    const [reply, ...extra] = result.isPending
+    const [reply, extraBytes] = result.isPending
       ? ([null] as const)
       : this.kept(storedReplyOf(result, objectRevision), term);
-    return { ...described, key: undefined, receipt: [...head, reply, type, formOf(message), ...extra] };
+    const content = contentOf(reply, type, formOf(message), extraBytes, digest);
+    return { ...entry, type, key: undefined, receipt: [...head, ...content] };
   }
 
   /** Adds the receipts of a completion to its entry. That of a name needs an entry of its own. */
   completionWith(entry: GroupedRequest, { request, result }: Completion): GroupedRequest[] {
-    const { id, name, type, hasKey, isKeyBrief, stamp, isNameRetained } = request;
+    const { id, name, type, hasKey, isKeyBrief, stamp, isNameRetained, digest } = request;
     const refusal = 'error' in result ? statusOf(result.error) : undefined;
     const reply = 'value' in result ? result.value : undefined;
     const stored = (key: string, term: Term) => {
-      const receipt = this.completedReceipt(key, type, { value: reply, refusal }, term);
+      const receipt = this.completedReceipt(key, type, { value: reply, refusal }, term, digest);
       return { receipt, refusal, value: receipt[2] ? undefined : reply?.value };
     };
     const term = isKeyBrief ? 'brief' : 'lasting';
@@ -139,9 +158,19 @@ export class ReceiptBook {
     return [...own, { id: '', isCompletion: true, ...named, receipt }];
   }
 
-  private completedReceipt(key: string, type: string, result: Result, term: Term): NewReceipt {
-    const [reply, ...extra] = this.kept(storedReplyOf(result, undefined), term);
-    return [key, this.expiry(term), reply, storedTypeOf({ type }), COMPLETED, ...extra];
+  private completedReceipt(
+    key: string,
+    type: string,
+    result: Result,
+    term: Term,
+    digest?: string,
+  ): NewReceipt {
+    const [reply, extraBytes] = this.kept(storedReplyOf(result, undefined), term);
+    return [
+      key,
+      this.expiry(term),
+      ...contentOf(reply, storedTypeOf({ type }), COMPLETED, extraBytes, digest),
+    ];
   }
 
   private retentionMs(term: Term): number {
@@ -217,7 +246,7 @@ export class ReceiptBook {
     return this.pages.get(key).then((receipt) => {
       if (receipt)
         return (
-          refusalOfOtherType(receipt[4], message) ??
+          refusalOfOtherRequest({ type: receipt[4], digest: receipt[7] }, message) ??
           (receipt[2] < 0 ? this.errorFor(message, receipt) : this.replyTo(message, receipt))
         );
       throw new TroupeError('UNAVAILABLE', `this request ID of "${this.actor.key}" has just expired`);
@@ -275,6 +304,14 @@ export class ReceiptBook {
       },
     };
   }
+}
+
+/** True for an event that its actor's state did not handle, or whose actor does not exist. */
+function isUnhandled({ refusal, headers }: Result, { event, options }: ActorMessage): boolean {
+  if (event.type === REFUSED) return false;
+  if (refusal) return refusal.details?.isUnhandled === true || fromStatus(refusal).code === 'NOT_FOUND';
+  // An `ask` that changes nothing has been answered by a query.
+  return !options?.mustHandle && headers?.[HEADER.result] === 'unchanged';
 }
 
 /** No request ID has a line break, so none has the key of a name. */

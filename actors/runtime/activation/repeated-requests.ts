@@ -9,7 +9,7 @@ import { fromStatus, hasCode, type Status, TroupeError } from '../../../schemas/
 import type { Behavior } from '../behavior.ts';
 import type { Duplicate } from '../ledger/ledger.ts';
 import type { CurrentRequest, GroupedRequest } from '../ledger/outcomes.ts';
-import { digestOfJson, formOf, refusalOfOtherType, SENT } from '../ledger/request-shape.ts';
+import { digestOfJson, formOf, refusalOfOtherRequest, SENT } from '../ledger/request-shape.ts';
 import { type ActorMessage, type ActorReply, CREATE, DELETE, REFUSED } from '../message.ts';
 import { upgradable } from '../store/pages/input-pages.ts';
 import {
@@ -35,11 +35,12 @@ interface Version {
 export function storedRefusal(refusal: TroupeError): Status {
   const status = statusOf(refusal);
   if (JSON.stringify(status).length <= MAX_REFUSAL_LENGTH) return status;
-  const { causes, refused } = refusal.details;
+  const { causes, refused, isUnhandled } = refusal.details;
   const details = {
     troupeCode: refusal.code,
     ...(causes && { causes: [] }),
     ...(refused === true && { refused }),
+    ...(isUnhandled === true && { isUnhandled }),
   };
   return { ...status, message: status.message!.slice(0, MAX_REFUSAL_LENGTH), details };
 }
@@ -73,7 +74,7 @@ async function replyInVersion(
   const grouped = found?.request?.others?.findLast((other) => other.id === message.id);
   const isOwn = found?.applied === message.id && !grouped?.isCompletion;
   const { request = grouped, record } = isOwn ? found : ({} as Version);
-  const refused = refusalOfOtherType((grouped ?? request)?.type, message);
+  const refused = refusalOfOtherRequest({ type: (grouped ?? request)?.type }, message);
   if (refused) return refused;
   if (isRefusal)
     return refusalReply(request?.refusal, `an earlier request to "${key}" with this ID was refused`);

@@ -25,7 +25,7 @@ import {
   pendingRequestOf,
 } from '../ledger/pending.ts';
 import { MAX_REPLY_BYTES } from '../ledger/receipts.ts';
-import { refusalOfOtherType, storedTypeOf } from '../ledger/request-shape.ts';
+import { digestOfRequest, refusalOfOtherRequest, storedTypeOf } from '../ledger/request-shape.ts';
 import { streamLedger } from '../ledger/stream-marks.ts';
 import { type ActorMessage, type ActorReply, hasKey, type Origin, termOfKey, verbOf } from '../message.ts';
 import { RecentCache } from '../store/recent.ts';
@@ -66,6 +66,14 @@ export class RequestDeduplicator {
   get receipts(): ReceiptBook {
     this.book ??= new ReceiptBook(this.actor);
     return this.book;
+  }
+
+  /** Call it before the kind's code gets the event, which may modify it. */
+  withDigest(message: ActorMessage): ActorMessage {
+    if (message.digest !== undefined || !hasKey(message.origin)) return message;
+    // An event that is too deep for this is refused in its turn.
+    const digest = orElse(undefined, () => digestOfRequest(message, this.actor.kind.behavior.inputOf));
+    return { ...message, digest };
   }
 
   /** Makes the reply to a message with acks tell what the table has stored. */
@@ -137,7 +145,8 @@ export class RequestDeduplicator {
     const { decider } = this.actor;
     // A request can be pending for longer than the table remembers it.
     const pending = decider.pending && this.pendingFor(message);
-    const refused = pending && refusalOfOtherType(storedTypeOf(pending), message);
+    const refused =
+      pending && refusalOfOtherRequest({ type: storedTypeOf(pending), digest: pending.digest }, message);
     if (refused) return refused;
     if (pending && decider.joins?.(message) !== false) {
       const join = (): Earlier => {

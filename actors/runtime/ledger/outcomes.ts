@@ -62,7 +62,7 @@ export interface CurrentRequest extends DeliveryChange {
   readonly until?: number;
   /** Takes the place of `key`. */
   readonly receipt?: NewReceipt;
-  /** For a request with a caller's key: the type of its event, and the digest of the whole event. */
+  /** For a request with a caller's key: the type of its event, and without a receipt also its digest. */
   readonly type?: string;
   readonly body?: string;
   /** A later commit stores its outcome. */

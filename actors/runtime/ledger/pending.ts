@@ -19,6 +19,8 @@ export interface PendingRequest {
   readonly isFromOutbox?: true;
   readonly hasKey?: true;
   readonly isKeyBrief?: true;
+  /** See `ActorMessage.digest`. */
+  readonly digest?: string;
   /** The outcome is also stored under this name. */
   readonly name?: string;
   /** The name is kept for as long as a lasting key. Default: for two minutes. */
@@ -32,7 +34,7 @@ export interface Completion {
 
 /** `joins` is false if the sender is answered when the request is accepted. */
 export function pendingRequestOf(message: ActorMessage, joins: boolean, name?: string): PendingRequest {
-  const { id, event, origin } = message;
+  const { id, event, origin, digest } = message;
   const term = termOfKey(message);
   const stamp = joins && origin.type !== 'stream' && typeof origin.identity === 'object' && origin.identity;
   return {
@@ -41,6 +43,7 @@ export function pendingRequestOf(message: ActorMessage, joins: boolean, name?: s
     ...(stamp && { stamp: [stamp.session, stamp.sequence, stamp.floor] }),
     ...(stamp && origin.type === 'outbox' && { isFromOutbox: true }),
     ...(joins && term && { hasKey: true }),
+    ...(joins && digest && { digest }),
     ...(joins && term === 'brief' && { isKeyBrief: true }),
     ...(name !== undefined && { name, ...(term === 'lasting' && { isNameRetained: true }) }),
   };

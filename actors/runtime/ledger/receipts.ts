@@ -43,10 +43,16 @@ export interface StoredReply {
 }
 
 /**
- * The reply is null if it is only in history. request-shape.ts defines `type` and `form`, which built-in kinds and
- * 0.4.0 omit. `extraBytes` of the receipt count towards the extra room, and never cause a request to be refused.
+ * The reply is null if it is only in history. request-shape.ts defines `type`, `form` and `digest`, which earlier
+ * releases may omit. `extraBytes` of the receipt count towards the extra room, and never cause a request to be refused.
  */
-type Content = readonly [reply: StoredReply | null, type?: string, form?: string, extraBytes?: number];
+type Content = readonly [
+  reply: StoredReply | null,
+  type?: string,
+  form?: string,
+  extraBytes?: number,
+  digest?: string,
+];
 
 /** The revision of a refusal is negative. */
 export type Receipt = readonly [key: string, until: number, revision: number, ...Content];
@@ -89,7 +95,8 @@ export interface Usage {
 /** `size` is that of the receipts as JSON. The short fields after the reply count towards neither limit. */
 export function usageOf(receipts: readonly Receipt[], size: number): Usage {
   const usage = { bytes: size, extraBytes: 0 };
-  for (const { 4: type, 5: form, 6: extraBytes } of receipts) {
+  for (const { 4: type, 5: form, 6: extraBytes, 7: digest } of receipts) {
+    if (digest !== undefined) usage.bytes -= `,"${digest}"`.length;
     if (type !== undefined) usage.bytes -= `,"${type}","${form}"`.length;
     if (extraBytes === undefined) continue;
     usage.bytes -= extraBytes + `,${extraBytes}`.length;
@@ -152,8 +159,15 @@ export function pruneReceipts(receipts: Receipts, nowMs: number): Receipts | und
   return { ...receipts, recent, bytes: bytesOf(recent) };
 }
 
-export function withoutReply([, type, form]: Content): Content {
-  return type === undefined ? [null] : [null, type, form];
+/** Omits the fields at the end that have no value. */
+export function contentOf(...[reply, type, form, extraBytes, digest]: Content): Content {
+  if (digest !== undefined) return [reply, type, form, extraBytes ?? 0, digest];
+  if (extraBytes !== undefined) return [reply, type, form, extraBytes];
+  return type === undefined ? [reply] : [reply, type, form];
+}
+
+export function withoutReply([, type, form, , digest]: Content): Content {
+  return contentOf(null, type, form, undefined, digest);
 }
 
 /** For a record or a tombstone that is too large. The keys stay, so no request is applied again. */

@@ -45,10 +45,11 @@ async function start(requestIds?: any) {
   return { host, bill, ask, age, newest };
 }
 
+const USED = { code: 'INVALID', details: { isIdUsed: true } };
 const APPLIED = { code: 'TIMEOUT', details: { applied: true } };
 
 describe('a request ID', () => {
-  test('a repeat with another body gets the first reply, also without history and after a deletion', async () => {
+  test('only a repeat with the same body gets the first reply, also without history and after a deletion', async () => {
     const { host, bill, ask, age } = await start();
     const requests = [
       ['read'],
@@ -65,12 +66,15 @@ describe('a request ID', () => {
     };
     const first = requests.map(([, , note], total) => ({ cents: 1, total, note }));
     expect(await askAll(1)).toEqual(first);
-    expect(await askAll(9_999)).toEqual(first);
+    expect(await askAll(9_999)).toMatchObject(requests.map(() => USED));
+    expect(await askAll(1)).toEqual(first);
     await age();
-    expect(await askAll(9_999)).toEqual(first);
+    expect(await askAll(9_999)).toMatchObject(requests.map(() => USED));
+    expect(await askAll(1)).toEqual(first);
     expect(await ask({ type: 'read' })).toEqual({ total: 5 });
     await host.run(bill.delete());
-    expect(await askAll(9_999)).toEqual(first);
+    expect(await askAll(9_999)).toMatchObject(requests.map(() => USED));
+    expect(await askAll(1)).toEqual(first);
   });
 
   test('an ID is refused for another event type, and keeps its own outcome', async () => {
@@ -83,7 +87,7 @@ describe('a request ID', () => {
           code: 'INVALID',
           message: expect.stringContaining('another type'),
         });
-    expect(await ask({ type: 'pay' }, 'paid')).toEqual({ cents: 5, total: 5 });
+    expect(await ask({ type: 'pay', cents: 5 }, 'paid')).toEqual({ cents: 5, total: 5 });
     expect(await ask({ type: 'veto' }, 'vetoed')).toMatchObject({ code, message });
     expect(await ask({ type: 'read' })).toEqual({ total: 5 });
   });
@@ -93,7 +97,7 @@ describe('a request ID', () => {
     await host.run(bill.send({ type: 'pay', cents: 1 }, { requestId: 'sent' }));
     for (const until of [undefined, 'paid']) {
       expect(await ask({ cents: 1, type: 'pay' }, 'sent', until)).toEqual({ cents: 1, total: 1 });
-      expect(await ask({ type: 'pay', cents: 9_999 }, 'sent', until)).toMatchObject(APPLIED);
+      expect(await ask({ type: 'pay', cents: 9_999 }, 'sent', until)).toMatchObject(USED);
     }
   });
 });
@@ -103,7 +107,7 @@ test('the reply after a wait outlives an owner that gets no further event', asyn
   const first = await ask({ type: 'pay', cents: 1 }, 'one', 'paid');
   await host.crash();
   await age();
-  expect([first, await ask({ type: 'pay', cents: 2 }, 'one', 'paid')]).toEqual([
+  expect([first, await ask({ type: 'pay', cents: 1 }, 'one', 'paid')]).toEqual([
     { cents: 1, total: 1 },
     first,
   ]);
@@ -112,11 +116,13 @@ test('the reply after a wait outlives an owner that gets no further event', asyn
 test('replies beyond the limit are left to history, and refuse no request', async () => {
   injectLimits(DEFAULT_KEY_RETENTION, { maxBytes: 1_000 });
   injectLimits(ALLOWED_BYTES, { min: 1_000 });
-  const { ask } = await start();
+  const { ask, age } = await start();
   const add = (id: number, cents: number) => ask({ type: 'add', cents, note: 'n'.repeat(600) }, `id-${id}`);
   for (const id of [1, 2, 3, 4, 4]) expect(await add(id, 1)).toMatchObject({ cents: 1, total: id });
-  expect(await add(1, 9_999)).toMatchObject({ cents: 1, total: 1 });
-  expect(await add(4, 9_999)).toMatchObject(APPLIED);
+  await age();
+  expect(await add(1, 1)).toMatchObject({ cents: 1, total: 1 });
+  expect(await add(4, 1)).toMatchObject(APPLIED);
+  expect(await add(4, 9_999)).toMatchObject(USED);
 });
 
 test.each([
@@ -134,9 +140,9 @@ test.each([
   await host.run(payAll(0, count));
   if (until) {
     // The extra room was full before the last ID.
-    expect(await ask({ ...event, cents: 9 }, 'id-0', until)).toMatchObject({ cents: 1, total: 1 });
+    expect(await ask(event, 'id-0', until)).toMatchObject({ cents: 1, total: 1 });
     expect(await ask(event, `id-${count - 1}`, until)).toMatchObject({ cents: 1, total: count });
-    expect(await ask({ ...event, cents: 9 }, `id-${count - 1}`, until)).toBeInstanceOf(Error);
+    expect(await ask({ ...event, cents: 9 }, `id-${count - 1}`, until)).toMatchObject(USED);
   }
   await expect(host.run(payAll(count, count * 1.3))).rejects.toMatchObject({
     code: 'TOO_MANY_REQUESTS',
