@@ -4,6 +4,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { createAccount, createUser, encodeUser, fmtCreds } from '@nats-io/jwt';
+import { deferred, type Msg } from '@nats-io/transport-node';
 import {
   NatsProxyProcess,
   natsProxyProcesses,
@@ -12,6 +13,8 @@ import {
 import { PROXY_PORT } from '../../drivers/network/nats-proxy-protocol.ts';
 import { RealNatsRelay } from '../../drivers/network/nats-relay.ts';
 import { systemClock } from '../../messaging/system/index.ts';
+import { applicationNats } from '../support/application-nats.ts';
+import { newerServer } from '../support/newer-server.ts';
 
 jest.setTimeout(60_000);
 
@@ -86,6 +89,44 @@ test('a new agent adopts the process, unless it has another version', async () =
     expect.stringContaining('first'),
     ['a'],
   ]);
+});
+
+test('a pod finishes its requests before it stops, and before a new proxy replaces the old one', async () => {
+  const nats = await applicationNats(newerServer, '');
+  const { version } = process;
+  try {
+    const creds = await nats.credsOf({ subscribe: ['work'] });
+    const credential = { creds, servers: [nats.server.url], inboxPrefix: '_INBOX.pod', lifetimeMs: 60_000 };
+    const relay = newAgent();
+    const substitute = await relay.isolate('a', credential);
+    const pod = await nats.dial(substitute.servers[0]!, substitute.creds, credential.inboxPrefix);
+    const caller = await nats.owner();
+    /** Has the pod reply once `step` has taken it out of its queue group. */
+    const during = async (step: () => Promise<unknown>) => {
+      const received = deferred<Msg>();
+      pod.subscribe('work', {
+        queue: 'q',
+        callback: (_, one) => void (one.data.length > 0 ? one.respond() : received.resolve(one)),
+      });
+      await pod.flush();
+      const reply = caller.request('work', '', { timeout: 30_000 });
+      const request = await received;
+      const stepped = step();
+      while (await caller.request('work', 'probe', { timeout: 30_000 }).catch(() => undefined))
+        await nextTurn();
+      request.respond('done');
+      expect((await reply).string()).toBe('done');
+      await stepped;
+    };
+    await during(() => relay.drain('a', { withinMs: 30_000 }));
+    Object.defineProperty(process, 'version', { value: 'v99.0.0' });
+    await during(() => newAgent().isolate('a', credential));
+    await pod.closed();
+    expect(await greeting()).toContain('server_id');
+  } finally {
+    Object.defineProperty(process, 'version', { value: version });
+    await nats.stop();
+  }
 });
 
 test("a saved credential does not set the proxy back to the cluster's former servers", async () => {

@@ -1,0 +1,41 @@
+// An agent has its proxy drain a pod before the pod's containers stop.
+import { agentFixture, aPod } from '../../../support/fake-host.ts';
+
+async function running(limits = {}) {
+  const fixture = agentFixture();
+  const { clock, host } = fixture;
+  const drain = jest.fn(() => clock.sleep(4_000));
+  const agent = await fixture.start({ limits, natsRelay: { urlForPods: async (url) => url, drain } });
+  await clock.until(agent.ready);
+  const pod = aPod('web');
+  await clock.until(host.run(pod));
+  await clock.advance(10_000);
+  const stopContainer = jest.spyOn(fixture.runtime, 'stopContainer');
+  return { clock, host, agent, pod, drain, stopContainer };
+}
+
+test.each([undefined, true])('SIGTERM waits for the drain (the last replica: %s)', async (isLastReplica) => {
+  const { clock, host, pod, drain, stopContainer } = await running();
+  const { uid, name, namespace } = pod.metadata;
+  await clock.until(
+    host.request('stop', { uid, name, namespace, graceSeconds: 30, fence: 999, isLastReplica }),
+  );
+  await clock.advance(3_900);
+  expect(drain.mock.calls).toEqual([[uid, { withinMs: 15_000, keepsQueues: isLastReplica }]]);
+  expect(stopContainer).not.toHaveBeenCalled();
+  await clock.advance(200);
+  expect(stopContainer.mock.calls).toEqual([[expect.any(String), 26]]);
+});
+
+test('the Kubernetes profile omits the drain', async () => {
+  const { clock, host, pod, drain, stopContainer } = await running({ drainMs: 0 });
+  await clock.until(host.stop(pod));
+  await clock.advance(100);
+  expect([drain.mock.calls.length, stopContainer.mock.calls.length]).toEqual([0, 1]);
+});
+
+test('a node that shuts down drains its pods', async () => {
+  const { clock, agent, pod, drain } = await running();
+  await clock.until(agent.suspend('regular'));
+  expect(drain.mock.calls).toEqual([[pod.metadata.uid, { withinMs: 3_000 }]]);
+});
