@@ -143,8 +143,8 @@ export async function notifyDetached(
 }
 
 /**
- * Sends a message that takes long on a connection of its own, so that the health check does not wait behind it. Resolves
- * when the process has replied or exited, or when `signal` is aborted.
+ * Sends a message that takes long on a connection of its own, so that the health check does not wait behind it.
+ * Resolves when the process has replied or exited, or when `signal` is aborted.
  */
 export async function awaitDetached(
   program: DetachedProgram,

@@ -45,6 +45,8 @@ export interface PodCredential {
   readonly version?: string;
   /** @internal When the node closes the connections that use the previous credential. */
   readonly reconnectAfterMs?: number;
+  /** @internal No other pod serves while this one reconnects. */
+  readonly isOnlyReplica?: boolean;
   /** If true, the node of a new pod keeps this credential, and connects for the pod. */
   readonly isIsolated?: boolean;
   /** A second credential, in the cluster's account. Set if the ServiceAccount names kinds. */

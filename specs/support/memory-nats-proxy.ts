@@ -103,11 +103,11 @@ export function memoryProxy(hosts: readonly string[] = ['10.0.0.1'], named = hos
     const user = createUser();
     return Buffer.from(fmtCreds(await encodeUser('pod', user, createAccount()), user)).toString();
   };
-  const admit = async (uid: string) => {
+  const admit = async (uid: string, more = {}) => {
     const inboxPrefix = `_INBOX.${uid}`;
     const actors = { creds: await newCreds(), inboxPrefix, cluster: 'spec', subject: 'actors' };
     const credential = { creds: await newCreds(), servers: urls.slice(0, named), inboxPrefix, actors };
-    return proxy.admit(uid, { ...credential, lifetimeMs: 60_000 });
+    return proxy.admit(uid, { ...credential, lifetimeMs: 60_000, ...more });
   };
   const substitutes = new Map<string, ReturnType<typeof admit>>();
   /** A connection that has not logged in. `served` resolves when the proxy has greeted or refused it. */
@@ -129,5 +129,5 @@ export function memoryProxy(hosts: readonly string[] = ['10.0.0.1'], named = hos
     for (const peer of [pod, server]) peer.take();
     return { pod, server, id };
   };
-  return { clock, proxy, servers, urls, open, connect };
+  return { clock, proxy, servers, urls, admit, open, connect };
 }

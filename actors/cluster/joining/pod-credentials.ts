@@ -201,11 +201,11 @@ export class PodCredentials {
     const credential = service && sha256(uid).slice(0, 12);
     const actors = service && (await this.signForActors(user, service, credential!));
     const version = `${grant}.${signer.id()}${key ? `.${permissionsHashOf(account, cluster)}` : ''}`;
-    const at = canReconnect && replaces ? this.turnOf(uid, account, version, replaces) : undefined;
+    const turn = canReconnect && replaces ? this.turnOf(uid, account, version, replaces) : undefined;
     const reconnects = {
       serviceAccount: account.metadata.name!,
       access: podAccess(account, cluster, uid),
-      at,
+      at: turn?.at,
     };
     const spec = {
       pod: ref,
@@ -221,8 +221,7 @@ export class PodCredentials {
     const object = { apiVersion: 'troupe.dev/v1', kind: 'PodCredential', metadata: { name: id.name }, spec };
     await writePlainRecord(bucket, id, plainRecord(object), before?.revision ?? 0);
     const inboxPrefix = keepsSubstitute ? podInbox(account, cluster, uid) : applicationInbox(uid);
-    const reconnectAfterMs = at && Math.max(at - clock.now(), 0);
-    const renewal = { lifetimeMs, version, reconnectAfterMs, isLasting: key && true };
+    const renewal = { lifetimeMs, version, isLasting: key && true, ...turn?.forNode };
     const isolation = { isIsolated: !exempt, substituteSeed: signer.seedOf?.(ownKey) };
     const connection = { ...signer.connection(), advertised: signer.advertised?.() };
     return { credential: { ...connection, ...renewal, ...isolation, creds, inboxPrefix, actors } };
@@ -234,7 +233,7 @@ export class PodCredentials {
     account: KubeObject,
     version: string,
     replaces: NonNullable<NodeSupport['replaces']>,
-  ): number {
+  ): { at: number; forNode: Pick<PodCredential, 'reconnectAfterMs' | 'isOnlyReplica'> } {
     const { clock, cluster } = this.options;
     const { issued, ...place } = this.replicas.placeOf(uid, account);
     const validMs = Math.max(Number(replaces.validMs) || 0, 0);
@@ -249,7 +248,11 @@ export class PodCredentials {
       validMs,
       usesActors: serviceGrantOf(account) !== undefined,
     } as const;
-    return reconnectTurn(request, clock.now());
+    const at = reconnectTurn(request, clock.now());
+    return {
+      at,
+      forNode: { reconnectAfterMs: Math.max(at - clock.now(), 0), isOnlyReplica: place.count === 1 },
+    };
   }
 
   private async signForActors(

@@ -36,7 +36,7 @@ export async function drain(
   finished.abort();
 }
 
-/** Resolves in a pause of the traffic, if one comes soon. The pod's own requests are then likely to have their replies. */
+/** Resolves in a pause of the traffic, if one comes soon. The pod's own requests then likely have their replies. */
 export async function untilQuiet(connections: readonly Connection[], clock: Clock): Promise<void> {
   const carried = () => connections.reduce((sum, one) => sum + one.carriedBytes, 0);
   for (let waitedMs = 0; waitedMs < MAX_QUIET_WAIT_MS; waitedMs += QUIET_MS) {

@@ -23,12 +23,15 @@ const HIDDEN_INFO = /^tls_|connect_urls$/;
 const CHANGE_DELAY_MS = 20;
 /** How long a pod has for its replies, before the proxy closes a connection of its own accord. */
 const CLOSE_DRAIN_MS = 10_000;
+/** The callers of an only replica have no responder meanwhile. Its later replies leave on its next connection. */
+const ONLY_REPLICA_DRAIN_MS = 50;
 
 interface AdmittedPod {
   readonly record: PodRecord;
   readonly turns: Turns;
   /** Each with the epoch time of its login. */
   readonly connections: Map<Connection, number>;
+  isOnlyReplica?: boolean;
 }
 
 export class IsolationProxy {
@@ -90,7 +93,8 @@ export class IsolationProxy {
     if (!pod) return;
     const open = [...pod.connections].flatMap(([connection, at]) => (at <= openAt ? [connection] : []));
     await untilQuiet(open, clock);
-    await drain(open, pod.record.requests, { withinMs: CLOSE_DRAIN_MS }, clock);
+    const withinMs = pod.isOnlyReplica ? ONLY_REPLICA_DRAIN_MS : CLOSE_DRAIN_MS;
+    await drain(open, pod.record.requests, { withinMs }, clock);
     for (const connection of open)
       connection.end({
         by: 'node',
@@ -105,6 +109,7 @@ export class IsolationProxy {
       const record = new PodRecord(() => this.noteChange(pod));
       this.pods.set(pod, { record, turns: new Turns(this.clock), connections: new Map() });
     }
+    this.pods.get(pod)!.isOnlyReplica = credential.isOnlyReplica;
     return this.users.admit(pod, credential);
   }
 

@@ -1,5 +1,5 @@
-// The servers that the proxy knows, and the choice between them. A server greets a client before that says who it is, so
-// all pods share the pool.
+// The servers that the proxy knows, and the choice between them. A server greets a client before that says who it is,
+// so all pods share the pool.
 import { isWebSocketUrl } from '../../../messaging/nats/websocket.ts';
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 import { orElse } from '../../../schemas/errors.ts';

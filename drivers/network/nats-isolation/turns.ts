@@ -1,4 +1,4 @@
-// Shares the proxy's time between pods. In each round of the event loop, all connections of a pod together get one turn.
+// Shares the proxy's time between pods. In each round of the event loop, all of a pod's connections share one turn.
 import type { Clock } from '../../../messaging/ports.ts';
 
 /** A few milliseconds of the smallest messages. The chunk that exceeds it is still read whole. */

@@ -277,3 +277,12 @@ test("a pod that uses streams may subscribe to the inboxes of its account's pods
     );
   expect(uids.map((uid) => reads(uid).join(''))).toEqual(['11000', '11000', '00100', '00010', '00001']);
 });
+
+test('the proxy learns whether another pod serves while one reconnects', async () => {
+  const { clock, kept, declare, start } = await cluster({ canRevoke: false });
+  await declare(SHORT);
+  await declare(SHORT, 'other');
+  const uids = [await start('a'), await start('b'), await start('c', 'other')];
+  await clock.advance(19_000);
+  expect(uids.map((uid) => kept.get(uid)!.isOnlyReplica)).toEqual([false, false, true]);
+});

@@ -140,6 +140,14 @@ test('a busy connection is drained after half a second, and closed 10 s later at
   expect(proxy.trafficOf('pod')!.lost!.by).toBe('node');
 });
 
+test('an only replica is out of its queue groups for just a moment before it reconnects', async () => {
+  const { admit, proxy, follow, receive } = await service();
+  await admit('pod', { isOnlyReplica: true });
+  await receive(request(1, 'a'));
+  const isDoneAfter = follow(proxy.closeConnections('pod'));
+  expect([await isDoneAfter(99), await isDoneAfter(1)]).toEqual([false, true]);
+});
+
 test('a released pod loses its connections', async () => {
   const { connect, proxy, pod, server } = await service();
   const other = await connect('other');
