@@ -11,6 +11,8 @@ import { subjectsOf } from './subjects.ts';
 
 /** The prefix under which the cluster's account imports the JetStream API of the application account. */
 export const APPLICATION_API = '$JS.troupe-apps.API';
+/** What the application account sends to this inbox also reaches the cluster's account. Only `nats` contexts use it. */
+export const ADMINISTRATOR_INBOX = '_INBOX.troupe-admin';
 const OWN_API = '$JS.API';
 
 /**

@@ -2,12 +2,13 @@
 
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { DEFAULT_CLUSTER } from '../../daemon/context.ts';
 import { saveNatsContext } from '../../daemon/nats-context.ts';
 import { generateServerFiles, hostPort, renewServers } from '../../daemon/nats-server/index.ts';
 import { readKeyDirectory, saveKeyContext } from '../../daemon/signing/keys.ts';
+import { ADMINISTRATOR_INBOX } from '../../messaging/application-account.ts';
 import { parseClusterName } from '../cluster-name.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
@@ -76,9 +77,11 @@ const context: Action = async (session, [given, ...extra], { directory, account 
     throw new UsageError(`invalid --account ${JSON.stringify(account)}: use cluster or application`, 'nats');
   const chosen = await session.context(directory);
   const name = given ?? `troupe-${chosen.cluster}${isApplication ? '-apps' : ''}`;
+  const isAdministrator = basename(chosen.creds ?? '') === 'admin.creds';
+  const inboxPrefix = chosen.inboxPrefix ?? (isAdministrator ? ADMINISTRATOR_INBOX : undefined);
   const path = isApplication
     ? await (await import('../access/application-context.ts')).saveApplicationContext(session, name, chosen)
-    : await saveNatsContext(name, chosen, session.io.env);
+    : await saveNatsContext(name, { ...chosen, inboxPrefix }, session.io.env);
   return [`# Wrote ${path}. Try:`, `nats --context ${quoted(name)} micro ls`];
 };
 

@@ -126,11 +126,12 @@ function withStoredAccounts(paths: ServerPaths, config: TrustConfig): TrustConfi
 
 /** Collects the revocations that the servers have stored. The newest account JWT wins, so it must include them. */
 function storedRevocations(servers: readonly ServerPaths[], seeds: Seeds): Revocations {
-  const account = accountKeys(seeds).Cluster;
-  const files = servers
-    .map(({ accounts }) => join(accounts, `${account}.jwt`))
-    .filter((file) => existsSync(file));
-  return Object.assign({}, ...files.map((file) => revocationsIn(readFileSync(file, 'utf8'))));
+  const entries = Object.values(accountKeys(seeds))
+    .flatMap((account) => servers.map(({ accounts }) => join(accounts, `${account}.jwt`)))
+    .filter((file) => existsSync(file))
+    .flatMap((file) => Object.entries(revocationsIn(readFileSync(file, 'utf8'))));
+  // For a key of pods, the latest time counts.
+  return Object.fromEntries(entries.sort(([, left], [, right]) => left - right));
 }
 
 /** Makes a host a signer: saves the keys, and the system credentials with which it publishes revocations. */

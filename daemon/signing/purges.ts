@@ -3,6 +3,8 @@
 // Clients do that by purging one subject of the stream. The application account drops every purge on `$JS.API` (see
 // application-api.ts), and a mapping cannot select streams by a prefix. So while anyone may write a bucket or an object
 // store, hosts subscribe to the purges in that account, and forward those that name one key or object.
+//
+// They also forward restores, which only an unlimited credential may request. The chunks must be sent in this account.
 import { CREDENTIALS, credentialFromRecord } from '../../actors/access/credentials.ts';
 import { ViewIndex } from '../../actors/resources/index.ts';
 import type { View } from '../../actors/runtime/index.ts';
@@ -20,6 +22,7 @@ import { declaredGrant, type NatsGrant } from '../../schemas/access/nats-grant.t
 import { orElse } from '../../schemas/errors.ts';
 
 const PURGE = '$JS.API.STREAM.PURGE.';
+const RESTORE = '$JS.API.STREAM.RESTORE.';
 const CHECK_MS = 2_000;
 const WRITES = 'writes';
 /** In the form of JetStream's own errors, so that clients report the description. */
@@ -27,7 +30,7 @@ const REFUSAL = {
   error: {
     code: 403,
     description:
-      "in the application account, a purge must name one key of a bucket, or one subject of an object store: use the administrator's context",
+      "in the application account, a purge must name one key or object: use the administrator's context",
   },
 };
 
@@ -55,18 +58,27 @@ function allowedPurge(stream: string, data: Uint8Array): object | undefined {
   return store && stream === `OBJ_${store}` && !keep ? { filter } : undefined;
 }
 
+/** The server adds this header to an administrator's request, which reaches JetStream by its own import. */
+const isImported = ({ headers }: Message) => 'Nats-Request-Info' in headers;
+
 /** `bus` is a connection to the application account. */
 export function servePurges(bus: Bus, privateApi: string): void {
   const serve = (message: Message) => {
-    const { subject, data, headers, reply } = message;
-    // The server adds this header to an administrator's request, which reaches JetStream by its own import.
-    if ('Nats-Request-Info' in headers) return;
+    const { subject, data, reply } = message;
+    if (isImported(message)) return;
     const stream = subject.slice(PURGE.length);
     const purge = allowedPurge(stream, data);
     if (!purge) return message.respond(encode(REFUSAL));
     bus.publish(`${privateApi}.STREAM.PURGE.${stream}`, encode(purge), undefined, reply);
   };
   bus.subscribe(`${PURGE}*`, serve, { queue: 'troupe' });
+  const restore = (message: Message) => {
+    const { subject, data, reply } = message;
+    // A user can have JetStream send a message here, but not one whose reply subject is an inbox.
+    if (isImported(message) || !reply?.startsWith('_INBOX')) return;
+    bus.publish(`${privateApi}.STREAM.RESTORE.${subject.slice(RESTORE.length)}`, data, undefined, reply);
+  };
+  bus.subscribe(`${RESTORE}*`, restore, { queue: 'troupe' });
 }
 
 interface PurgeOptions {
@@ -121,8 +133,8 @@ async function connect({ world, seeds, connection }: PurgeOptions): Promise<Nats
   const { publicKey, seed } = newUser();
   const name = 'host (purges)';
   const permissions = {
-    publish: [`${privateApi}.STREAM.PURGE.*`, '_INBOX.>'],
-    subscribe: [`${PURGE}*`, '_INBOX.>'],
+    publish: [`${privateApi}.STREAM.PURGE.*`, `${privateApi}.STREAM.RESTORE.*`, '_INBOX.>'],
+    subscribe: [`${PURGE}*`, `${RESTORE}*`, '_INBOX.>'],
   };
   const jwt = await applicationJwt(applicationSigner(seeds()), { name, publicKey, permissions });
   const nats = await connectNats({ ...world, ...connection(), name, signedUser: { jwt, seed } });

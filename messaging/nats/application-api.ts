@@ -5,14 +5,14 @@
 // imports something from there under that subject. The application account does, so the system account can drop the
 // requests that no grant permits. Administrators send those under a private prefix.
 import type { Account, Import } from '@nats-io/jwt';
-import { APPLICATION_API } from '../application-account.ts';
+import { ADMINISTRATOR_INBOX, APPLICATION_API } from '../application-account.ts';
 import { SERVED_IN_ACCOUNT } from './private-api.ts';
 
 const API = '$JS.API';
 const FILTERED = '$TROUPE.FILTERED';
 const DROPPED = '$TROUPE.DROPPED';
 
-/** The requests that change or copy something, and that no mirror needs. Hosts serve the purges of keys and objects. */
+/** The requests that change or copy something, and that no mirror needs. Hosts serve restores and some purges. */
 export const MANAGEMENT = [
   ...['CREATE', 'UPDATE', 'DELETE', 'PURGE', 'MSG.DELETE', 'SNAPSHOT', 'RESTORE', 'CANCEL_MOVE'].map(
     (verb) => `STREAM.${verb}.*`,
@@ -37,7 +37,16 @@ const MAPPED = [
 ];
 
 /** JetStream responds here if all three accounts have these claims. The request passes each of them. */
-export const FILTER_PROBE = '$TROUPE.PROBE.INFO';
+export const FILTER_PROBE = '$TROUPE.PROBE2.INFO';
+/** COMPAT(0.12.0): its hosts replace the accounts unless the first responds. */
+const PROBES = ['PROBE', 'PROBE2'];
+
+/**
+ * The replies that keep a watch and a snapshot going. They reach both accounts, and have a random token that only one
+ * knows. An acknowledgement has none, and the chunks of a restore are secret, so those stay in their account.
+ */
+const FLOW_CONTROL = ['$JS.FC', '$JS.SNAPSHOT.ACK'];
+const DELIVERIES = { name: 'Deliveries', subject: `${ADMINISTRATOR_INBOX}.>`, type: 'stream' } as const;
 
 type Role = 'system' | 'cluster' | 'application';
 type Claims = Required<Pick<Account, 'imports' | 'exports'>> & { readonly mappings?: object };
@@ -64,7 +73,6 @@ export function applicationApiClaims(
   const management = MANAGEMENT.map((verb) => `*.${verb.replaceAll('.*', '')}`).map((verb) =>
     imported('application', beside(privateApi, verb), beside(APPLICATION_API, verb)),
   );
-  const [probe, privateProbe] = [FILTER_PROBE.replace('.INFO', ''), beside(privateApi, 'PROBE')];
   // A server refuses, as a cycle, an import that leads straight back to the application account.
   const detour = beside(privateApi, 'DETOUR');
   return {
@@ -86,16 +94,23 @@ export function applicationApiClaims(
         imported('application', API, APPLICATION_API),
         ...management,
         imported('application', privateApi, detour),
-        imported('application', privateProbe, probe),
+        ...PROBES.map((probe) => imported('application', beside(privateApi, probe), `$TROUPE.${probe}`)),
+        ...FLOW_CONTROL.map((prefix) => imported('application', prefix, prefix)),
+        { ...DELIVERIES, account: keys.application },
       ],
     },
     application: {
-      exports: [{ ...service(API), response_type: 'Stream' }, service(beside(privateApi, '*'))],
+      exports: [
+        { ...service(API), response_type: 'Stream' },
+        service(beside(privateApi, '*')),
+        ...FLOW_CONTROL.map(service),
+        DELIVERIES,
+      ],
       imports: [
         imported('system', API, privateApi),
         // `share` names the sender in JetStream's audit advisories, as the server's own import does.
         { ...imported('system', FILTERED, API), share: true },
-        imported('system', FILTERED, privateProbe),
+        ...PROBES.map((probe) => imported('system', FILTERED, beside(privateApi, probe))),
       ],
     },
   };

@@ -1,6 +1,6 @@
-// The servers of 0.4.0 have stored account JWTs that do not filter the application account's JetStream API, and those
-// of 0.3.0 have no such account. The servers of a NATS cluster share these, so a host with the cluster's keys replaces
-// them while they run.
+// The servers of 0.12 have stored account JWTs that carry no deliveries to an administrator. Those of 0.4.0 do not
+// filter the application account's JetStream API, and those of 0.3.0 have no such account. The servers of a NATS
+// cluster share these, so a host with the cluster's keys replaces them while they run.
 import { FILTER_PROBE } from '../../messaging/nats/application-api.ts';
 import type { AccountName } from '../../messaging/nats/trust.ts';
 import type { Bus, World } from '../../messaging/ports.ts';

@@ -48,7 +48,8 @@ const WIDER: Partial<Record<GrantPart, GrantPart>> = {
 };
 
 function readOf(prefix: string): RegExp {
-  const verbs = String.raw`STREAM\.(?:INFO|MSG\.GET)|CONSUMER\.(?:CREATE|DURABLE\.CREATE|INFO|NAMES|LIST|DELETE|MSG\.NEXT)`;
+  const ofConsumers = String.raw`CREATE|DURABLE\.CREATE|INFO|NAMES|LIST|DELETE|MSG\.NEXT`;
+  const verbs = String.raw`STREAM\.(?:INFO|MSG\.GET)|CONSUMER\.(?:${ofConsumers})`;
   return new RegExp(String.raw`${API}(?:${verbs})\.${prefix}${NAME}`);
 }
 

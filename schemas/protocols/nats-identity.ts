@@ -16,7 +16,7 @@ export type PodCredentialRequest = t.TypeOf<typeof PodCredentialRequest>;
 
 /** What a node adds to its request. */
 export interface NodeSupport {
-  /** COMPAT(0.12.0): its proxy knows neither `substituteSeed` nor an inbox prefix that pods have a part of in common. */
+  /** COMPAT(0.12.0): its proxy knows neither `substituteSeed` nor the inboxes that an account's pods share. */
   readonly keepsSubstitute?: boolean;
   /** The pod has started without the proxy, and so gets the credential itself. */
   readonly isDirect?: boolean;

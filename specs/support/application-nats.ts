@@ -96,7 +96,8 @@ resolver_preload { ${preload.join(', ')} }`;
     /** Users without limits, in the application account and in the cluster's. */
     owner: async () =>
       dial(server.url, credsText(await applicationJwt(applicationSigner(seeds), unlimited), seed)),
-    admin: async () => dial(server.url, credsText(await userJwt(seeds, unlimited), seed)),
+    admin: async (prefix?: string) =>
+      dial(server.url, credsText(await userJwt(seeds, unlimited), seed), prefix),
     direct: async (parts: Partial<NatsGrant>) => dial(server.url, await credsOf(parts), inboxPrefix),
     isolated: async (parts: Partial<NatsGrant>, target?: Servers) =>
       viaProxy(await substituteFor(await credsOf(parts, undefined, true), target)),

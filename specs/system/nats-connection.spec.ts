@@ -115,7 +115,8 @@ test('troupe nats context writes a private context for the local cluster', async
     expect(stdout).toContain('nats --context troupe-spec micro ls');
     const path = join(home, 'nats/context/troupe-spec.json');
     expect(statSync(path).mode & 0o777).toBe(0o600);
-    const { url, creds } = JSON.parse(readFileSync(path, 'utf8'));
+    const { url, creds, inbox_prefix } = JSON.parse(readFileSync(path, 'utf8'));
+    expect(inbox_prefix).toBe('_INBOX.troupe-admin');
     expect(await cli(home, [...NODES, '--context', 'troupe-spec'], { NATS_URL: other.url })).toEqual(LISTED);
     expect(await cli(home, [...NODES, '--cluster', 'spec', '--server', url, '--creds', creds])).toEqual(
       LISTED,

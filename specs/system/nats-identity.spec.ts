@@ -198,7 +198,7 @@ describe("on Troupe's own server", () => {
         'MSG.NEXT.PAYROLL.worker',
         'CREATE.ORDERS.mine',
         `CREATE.${STORE}`,
-        'LIST.KV_cache',
+        'LIST.ORDERS',
       ].map((verb) => `$JS.API.CONSUMER.${verb}`),
       '$JS.ACK.ORDERS.other.1.1.1.1.0',
       '$JS.API.DIRECT.GET.KV_cache.$KV.cache.a',

@@ -66,7 +66,8 @@ test.concurrent.each([
   // The proxy knows the copies as the pod's connections, and closes them in its turns, before any revocation.
   const ends = name === 'proxied' ? ['undefined', true] : [expect.stringMatching(/revoked/i), false];
   expect([String(await wider.closed()), first.isClosed()]).toEqual(ends);
-  expect(await reconnected(3)).toEqual(ONE_AT_A_TIME);
+  // Only the credentials of an exempt account expire.
+  expect(await reconnected(name === 'proxied' ? 2 : 3)).toEqual(ONE_AT_A_TIME);
   await until(`${name} replies`, () => caller.request(name).catch(() => undefined));
 });
 

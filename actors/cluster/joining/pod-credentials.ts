@@ -246,7 +246,6 @@ export class PodCredentials {
       ...place,
       lifetimeMs: declaredLifetimeMs(account.metadata.annotations),
       validMs,
-      usesActors: serviceGrantOf(account) !== undefined,
     } as const;
     const at = reconnectTurn(request, clock.now());
     return {

@@ -24,24 +24,20 @@ export interface TurnRequest {
   readonly lifetimeMs: number;
   /** How long the previous credential stays valid. Zero if that is unknown. */
   readonly validMs: number;
-  /** Troupe's own client moves by itself, and keeps its previous connections for the replies to its requests. */
-  readonly usesActors: boolean;
 }
 
 /** Returns epoch milliseconds. Turns are {@link TURN_MS} apart, provided that so long a round fits in the lifetime. */
 export function reconnectTurn(request: TurnRequest, now: number): number {
-  const { reason, rank, count, taken, lifetimeMs, validMs, usesActors } = request;
+  const { reason, rank, count, taken, lifetimeMs, validMs } = request;
   const leftMs = validMs || lifetimeMs / 2;
   const latestMs = leftMs * 0.8;
   const firstMs = Math.min(FIRST_TURN_MS, leftMs / 5);
   const spreadOver = (spanMs: number) =>
     now + Math.floor(firstMs + (Math.min(spanMs, latestMs - firstMs) * rank) / Math.max(count - 1, 1));
   if (reason === 'reduction') return spreadOver(REDUCED_ROUND_MS);
-  const longestRoundMs = lifetimeMs / (usesActors ? 20 : 4);
-  const turnMs = Math.max(Math.floor(Math.min(TURN_MS, longestRoundMs / count)), 1);
+  const turnMs = Math.max(Math.floor(Math.min(TURN_MS, lifetimeMs / 4 / count)), 1);
   const roundMs = turnMs * count;
-  const unhurriedMs = Math.max(leftMs / 5, usesActors ? latestMs - longestRoundMs : 0);
-  const earliest = now + (reason === 'expiry' ? unhurriedMs : firstMs);
+  const earliest = now + (reason === 'expiry' ? leftMs / 5 : firstMs);
   let at = Math.ceil((earliest - rank * turnMs) / roundMs) * roundMs + rank * turnMs;
   while (taken.some((other) => Math.abs(other - at) < turnMs)) at += roundMs;
   return at <= now + latestMs ? at : spreadOver(roundMs);

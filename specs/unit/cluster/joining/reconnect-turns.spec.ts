@@ -7,7 +7,7 @@ import {
 
 const HOUR_MS = 3_600_000;
 const NOW = 1_800_000_001_234;
-const BASE = { taken: [], lifetimeMs: HOUR_MS, validMs: HOUR_MS / 2, usesActors: false };
+const BASE = { taken: [], lifetimeMs: HOUR_MS, validMs: HOUR_MS / 2 };
 
 /** Each pod asks another host a little later, and no host sees the turns of the others. */
 function turnsOf(count: number, request: Partial<TurnRequest>): number[] {
@@ -26,19 +26,18 @@ test.each([2, 7, 180])('%i pods are 5 s apart, and more access reaches them in o
 
 test('every turn comes before the previous credential expires', () => {
   for (const reason of ['expiry', 'change', 'reduction'] as const)
-    for (const usesActors of [false, true])
-      for (const count of [1, 2, 30, 1_000])
-        for (const [lifetimeMs, validMs] of [
-          [10_000, 5_000],
-          [HOUR_MS, 2_000],
-          [HOUR_MS, HOUR_MS],
-          [24 * HOUR_MS, 5_000],
-          [10_000, 12 * HOUR_MS],
-        ] as const) {
-          const turns = turnsOf(count, { reason, lifetimeMs, validMs, usesActors });
-          expect(turns[0]).toBeGreaterThan(0);
-          expect(turns.at(-1)).toBeLessThanOrEqual(validMs * 0.8 + 100);
-        }
+    for (const count of [1, 2, 30, 1_000])
+      for (const [lifetimeMs, validMs] of [
+        [10_000, 5_000],
+        [HOUR_MS, 2_000],
+        [HOUR_MS, HOUR_MS],
+        [24 * HOUR_MS, 5_000],
+        [10_000, 12 * HOUR_MS],
+      ] as const) {
+        const turns = turnsOf(count, { reason, lifetimeMs, validMs });
+        expect(turns[0]).toBeGreaterThan(0);
+        expect(turns.at(-1)).toBeLessThanOrEqual(validMs * 0.8 + 100);
+      }
 });
 
 test('a pod avoids a turn that was given while the account had other pods', () => {
@@ -50,10 +49,4 @@ test('a pod avoids a turn that was given while the account had other pods', () =
 test('after access was reduced, all turns end before the revocation', () => {
   expect(smallestGap(turnsOf(2, { reason: 'reduction' }))).toBeGreaterThanOrEqual(3_000);
   expect(turnsOf(500, { reason: 'reduction' }).at(-1)).toBeLessThan(REVOKE_AFTER_MS - 1_500);
-});
-
-test("a pod that uses actors keeps its previous connections for most of their credential's life", () => {
-  expect(turnsOf(2, { lifetimeMs: 10_000, validMs: 5_000, usesActors: true })[0]).toBeGreaterThanOrEqual(
-    3_400,
-  );
 });
