@@ -15,6 +15,7 @@ test.each(['devDependencies', 'optionalDependencies', 'peerDependencies'])(
   (section) => {
     expect(JSON.parse(rewritten(`{"${section}":{"xstate":"5"}}`)).dependencies).toEqual({
       troupe: 'file:own.tgz',
+      zod: expect.stringMatching(/^\^4\./),
     });
   },
 );

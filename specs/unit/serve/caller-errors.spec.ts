@@ -79,8 +79,11 @@ test.each([undefined, 1])('with concurrency %s, a call in a handler has its call
         // Neither is an unhandled rejection.
         void call(Order, 'o1').add();
         void call(Order, 1 as never).add();
-        for (const order of [call(Order, 'o1'), Order.of(app, 'o1')])
-          for (const type of METHODS) stacks.push((await checkout(() => order[type]())).stack);
+        for (const type of METHODS) {
+          const withId = () => Order.of(app, 'o1')[type](undefined, { requestId: type });
+          for (const run of [() => call(Order, 'o1')[type](), withId])
+            stacks.push((await checkout(run)).stack);
+        }
       },
     },
   });

@@ -19,6 +19,8 @@ const Shelf = defineHandlers({
     add: z.object({ name: z.string().transform((name) => [name]), count: z.number().int().default(1) }),
     plant: Tree,
     first: z.number().default(1),
+    broken: z.void(),
+    size: z.void(),
   },
   queries: {
     first: ({ state }, count) => state.items.sort().slice(0, count),
@@ -111,8 +113,8 @@ test('Ajv accepts with the OpenAPI document what the schemas accept', async () =
   for (const [index, event] of events.entries())
     expect([event, accepts(event), (await post(app, 'ask', event))[0] === 200]).toEqual([
       event,
-      index < 4,
-      index < 4,
+      index < 3,
+      index < 3,
     ]);
 });
 

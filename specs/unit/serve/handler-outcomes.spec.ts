@@ -90,7 +90,7 @@ describe.each([0, 8_000])('[long] a handler that takes %d ms', (ms) => {
     const method = (requestId: string, cents: number) => wallet.withdraw({ cents, ms }, { requestId });
     const ask = async (requestId: string, cents: number) =>
       (await actor.ask(withdraw(cents, ms), { requestId })).output;
-    expect(await outcome(Promise.all([method('a', 1), ask('a', 7), ask('b', 1), method('b', 7)]))).toEqual([
+    expect(await outcome(Promise.all([method('a', 1), ask('a', 1), ask('b', 1), method('b', 1)]))).toEqual([
       99, 99, 98, 98,
     ]);
     await outcome(method('c', 500));
@@ -99,17 +99,17 @@ describe.each([0, 8_000])('[long] a handler that takes %d ms', (ms) => {
     await kinds.serve('s2');
     await kinds.world.clock.advance(130_000);
     for (const repeat of [method, ask]) {
-      expect([await outcome(repeat('a', 7)), await outcome(repeat('b', 7))]).toEqual([99, 98]);
-      // The first repeat of the call that has thrown runs with its own input.
-      expect(await outcome(repeat('c', 7))).toBe(91);
+      expect([await outcome(repeat('a', 1)), await outcome(repeat('b', 1))]).toEqual([99, 98]);
+      expect(await outcome(repeat('c', 500))).toMatchObject(FAILED);
+      expect(await outcome(repeat('c', 7))).toMatchObject({ code: 'INVALID', details: { isIdUsed: true } });
     }
   });
 
   test('gives the outcome of a named send to a method call with its request ID', async () => {
     const [wallet, actor] = [Wallet.of(kinds.api, 'sent'), kinds.api.actor(Wallet, 'sent')];
     const sends = Object.entries({ a: 1, b: 500, c: 2 });
-    const repeat = ([requestId]: [string, number]) =>
-      wallet.withdraw({ cents: 7 }, { requestId }).catch((error) => error);
+    const repeat = ([requestId, cents]: [string, number]) =>
+      wallet.withdraw({ cents, ms }, { requestId }).catch((error) => error);
     await outcome(
       Promise.all(
         sends.map(([call, cents]) => actor.send({ ...withdraw(cents, ms), call }, { requestId: call })),

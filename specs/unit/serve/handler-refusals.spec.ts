@@ -65,7 +65,7 @@ describe.each([undefined, { attempts: 3 }])('with retry %j', (retry) => {
     await using site = await start(retry);
     const { app, Wallet, of, runs, reports } = site;
     await expect(of('ada').pay(99, { requestId: 'r' })).rejects.toMatchObject(REFUSED);
-    await expect(of('ada').pay(1, { requestId: 'r' })).rejects.toMatchObject(REFUSED);
+    await expect(of('ada').pay(99, { requestId: 'r' })).rejects.toMatchObject(REFUSED);
     await app.advance('1m');
     expect(runs).toEqual([1]);
     expect((await app.actor(Wallet, 'ada').get()).status).toEqual({ phase: 'idle', state: { cents: 10 } });
