@@ -1,10 +1,11 @@
 // Pods that the last release has started keep reaching NATS after an upgrade with kept containers.
 import { execFileSync } from 'node:child_process';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, credsAuthenticator } from '@nats-io/transport-node';
 import { npmEnvironment } from '../support/installed-package.ts';
 import { busybox, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 
-test('running pods connect as before, and new pods are isolated', async () => {
+test('running pods keep their key and inbox, and renewals then close no connection', async () => {
   const release = String(
     execFileSync(process.execPath, ['setup/last-release.mjs'], { env: npmEnvironment() }),
   ).trim();
@@ -17,26 +18,24 @@ test('running pods connect as before, and new pods are isolated', async () => {
     );
     await cluster.client.pod(name).until(({ status }) => status?.phase === 'Running');
   };
-  /** Resolves when the container's own variables and files work. */
-  const isProxied = (pod: string) =>
-    until(`${pod} connects`, async () => {
-      const { stdout } = await cluster.troupe(
-        'exec',
-        pod,
-        '--',
-        'sh',
-        '-c',
-        'echo $NATS_URL; cat $NATS_CREDS',
+  /** Reads the container's own variables and files once. The result connects with them. */
+  const dialerOf = async (pod: string) => {
+    const script = 'echo $NATS_URL; echo $NATS_INBOX_PREFIX; cat $NATS_CREDS';
+    const { stdout } = await cluster.troupe('exec', pod, '--', 'sh', '-c', script);
+    const [servers, inboxPrefix, ...creds] = stdout.split('\n');
+    const authenticator = credsAuthenticator(Buffer.from(creds.join('\n')));
+    return () =>
+      until(`${pod} connects`, () =>
+        connect({ servers, inboxPrefix, authenticator, reconnect: false }).catch(() => undefined),
       );
-      const [servers, ...creds] = stdout.split('\n');
-      if (!servers) return undefined;
-      const authenticator = credsAuthenticator(Buffer.from(creds.join('\n')));
-      const connection = await connect({ servers, authenticator }).catch(() => undefined);
-      return connection?.close().then(() => servers.endsWith(':10422'));
-    });
+  };
   try {
-    for (const [name, isolated] of Object.entries({ plain: undefined, confined: 'true' })) {
-      const annotations = { 'nats.troupe.dev/subscribe': name, 'nats.troupe.dev/isolated': isolated };
+    const accounts = { exempt: { isolated: 'false' }, confined: { lifetime: '10s' } };
+    for (const [name, values] of Object.entries(accounts)) {
+      const entries = Object.entries({ streams: 'ORDERS', ...values });
+      const annotations = Object.fromEntries(
+        entries.map(([key, value]) => [`nats.troupe.dev/${key}`, value]),
+      );
       await cluster.client.apply({
         apiVersion: 'v1',
         kind: 'ServiceAccount',
@@ -44,17 +43,22 @@ test('running pods connect as before, and new pods are isolated', async () => {
       });
       await startPod(name, name);
     }
+    const dialers = await Promise.all(Object.keys(accounts).map(dialerOf));
     for (const command of ['stop --keep-containers', 'up --detach'])
       expect(await troupe([...command.split(' '), '--directory', cluster.directory])).toMatchObject({
         code: 0,
       });
-    await until(
-      'the older pod has its Event',
-      async () =>
-        /NotIsolated\s+pod\/plain/.exec((await cluster.troupe('get', 'events')).stdout) ?? undefined,
-    );
-    await startPod('new', 'plain');
-    expect(await Promise.all(['plain', 'confined', 'new'].map(isProxied))).toEqual([false, true, true]);
+    await startPod('new', 'confined');
+    dialers.push(await dialerOf('new'));
+    // The older pod's turn comes within its lifetime.
+    await sleep(10_000);
+    const connections = await Promise.all(dialers.map((dial) => dial()));
+    await sleep(15_000);
+    for (const connection of connections) {
+      const reply = await connection.request('$JS.API.STREAM.NAMES', '', { timeout: 10_000 });
+      expect(reply.json()).toMatchObject({ total: 0 });
+      await connection.close();
+    }
     const { items } = JSON.parse((await cluster.troupe('get', 'pods', '-o', 'json')).stdout);
     expect(items.map(({ status }: any) => status.containerStatuses[0].restartCount)).toEqual([0, 0, 0]);
   } finally {

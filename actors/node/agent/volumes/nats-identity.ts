@@ -330,7 +330,7 @@ export class PodNatsIdentity {
         canIsolate: true,
         keepsIsolation: true,
         keepsSubstitute: true,
-        isDirect: this.isIsolated === false,
+        isDirect: Boolean(this.current) && !this.isIsolated,
       };
       const { credential } = await node.natsIdentities!.client.podCredential({ ...pod, ...support });
       await lastKnown.save(id, credential);
