@@ -97,8 +97,8 @@ export interface ClusterOptions {
   /** The cluster runs these kinds besides the built-in ones. Default: none. */
   readonly definitions?: readonly ActorDefinition[];
   /**
-   * Troupe creates these JetStream streams unless they exist. Each key is the name of a stream, and its value lists the
-   * subjects. Default: none.
+   * Troupe creates these JetStream streams, or adds the subjects that they lack. Each key is the name of a stream, and
+   * its value lists all its subjects. Default: none.
    */
   readonly streams?: Readonly<Record<string, readonly string[]>>;
   /**
