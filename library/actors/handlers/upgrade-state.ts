@@ -2,6 +2,7 @@
 
 import { checkPlaceholders, fromJson, toJson, UPGRADE_NAME } from '../../../actors/machines/index.ts';
 import type { RecordUpgrade } from '../../../actors/runtime/index.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
 import { checkDefinition, fields, mandatory, ofType } from '../../../schemas/options.ts';
 
@@ -35,6 +36,8 @@ export const UPGRADE_STATE_OPTIONS = fields<StateUpgrade<object, object>>({
 export function upgradeState<Former extends object = any, Next extends object = Former>(
   options: StateUpgrade<Former, Next>,
 ): RecordUpgrade {
+  if (isPlainObject(options) && options.name === undefined)
+    throw new TroupeError('INVALID', `upgradeState: name must be ${UPGRADE_NAME.expected}`);
   checkDefinition(UPGRADE_STATE_OPTIONS, options, 'upgradeState');
   checkPlaceholders(options, 'upgradeState');
   return { name: options.name, up: onState('up', options.up), down: onState('down', options.down) };
