@@ -6,9 +6,8 @@ import { ROOT, type State } from '../record/stored-machine.ts';
 import type { Member } from '../xstate/snapshots.ts';
 import type { System } from '../xstate/system.ts';
 import { evaluate } from './evaluate.ts';
-import { AFTER } from './former-machine.ts';
-import { type Comparison, type Current, locate, type Pairs } from './match.ts';
-import { matchTimers } from './match-timers.ts';
+import { AFTER, type Former } from './former-machine.ts';
+import { type Comparison, type Current, locate, match } from './match.ts';
 import type { Ending } from './settle.ts';
 
 /** The time that is left of each pending `after` of one machine, by its event type. */
@@ -36,14 +35,16 @@ export function adjustTimers(
   pending: ReadonlyMap<string, number>,
 ): Ending[] {
   const { actor } = member;
-  const current = locate(comparison.outline.timers, comparison.nodes);
-  const pairs: Pairs = matchTimers(comparison.former.timers(pending), current, comparison);
+  // The timers of a state start together, so one that replaces a pending timer counts from the same start.
+  const keepsPlace = (from: Former, to: Current) => from.leftMs !== undefined && from.state === to.state;
+  const pairs = match('timer', comparison.former.timers(pending), comparison, { keepsPlace });
+  const formerById = new Map([...pairs].map(([to, from]) => [to.id, from]));
   const kept = [...pairs].flatMap(([to, from]) => (from.storedId === to.id ? to.id : []));
   for (const type of pending.keys()) if (!kept.includes(type)) scheduler.cancel(actor, type);
   const fired: Ending[] = [];
-  for (const timer of current) {
+  for (const timer of locate(comparison.outline.timers, comparison.nodes)) {
     const { id: type, node } = timer;
-    const from = pairs.get(timer);
+    const from = formerById.get(type);
     if (!node) continue;
     if (from && from.leftMs === undefined) {
       // `cancel` also ends a timer, so one whose transitions are unchanged is left alone.

@@ -12,16 +12,8 @@ import { activeNodes, canContinue, invokeKey, isFinalState, UpgradeNeeded } from
 import { isInvocation, isMachine } from '../xstate/internals.ts';
 import { ATTEMPT, type Invoke, isInline, isRetryMachine } from '../xstate/invoke-identity.ts';
 import { type Candidate, type Former, FormerMachine, RENAMED, stateOfInvoke } from './former-machine.ts';
-import {
-  type Comparison,
-  type ContinuedMachine,
-  type Current,
-  locate,
-  matchByEvidence,
-  renaming,
-} from './match.ts';
-import { invokeRules, isSameWork, matchInvokes } from './match-invokes.ts';
-import { matchSpawn } from './match-spawns.ts';
+import { type Comparison, type ContinuedMachine, type Current, renaming } from './match.ts';
+import { matchInvokes, matchSpawn } from './match-invokes.ts';
 import { checkMovedBetween } from './moved-between.ts';
 import { outlineOf, outlinesOf } from './outline.ts';
 import type { Renamings } from './renamings.ts';
@@ -118,7 +110,7 @@ class Children {
     for (const ref of childrenOf(this.actors, parent)) {
       const stored = this.actors[ref]!;
       if (stored.status) continue;
-      const src = matchSpawn(stored.src, comparison);
+      const src = matchSpawn(stored.src, chart, comparison);
       this.actors[ref] = { ...stored, src };
       const logic = chart.sources.get(src);
       if (logic) this.convert(ref, logic);
@@ -130,18 +122,16 @@ class Children {
   }
 
   private continueInvokes(parent: Ref, chart: Chart, comparison: Comparison): ContinuedMachine {
-    const { nodes, outline } = comparison;
     const children = new Map(Object.entries((this.actors[parent] ?? this.root).children ?? {}));
     const former = comparison.former.invokes((id) => {
       const child = this.actors[children.get(id) ?? -1];
       return child && [children.get(id)!, child];
     });
-    const current = locate(outline.invokes, nodes);
-    const pairs = matchInvokes(former, current, chart, comparison);
-    const stopped = childrenOf(this.stopped, parent).map((ref) => formerOf(ref, this.stopped[ref]!, nodes));
-    const added = current.filter((one) => one.node && !pairs.has(one));
-    for (const [to, from] of matchByEvidence(stopped, added, invokeRules(chart, comparison)))
-      if (isSameWork(from, to)) pairs.set(to, this.resume(from));
+    const stopped = childrenOf(this.stopped, parent).map((ref) =>
+      formerOf(ref, this.stopped[ref]!, comparison),
+    );
+    const pairs = matchInvokes(former, chart, comparison, stopped);
+    for (const from of pairs.values()) if (stopped.includes(from)) this.resume(from);
     const kept = new Set([...pairs.values()].map(({ ref }) => ref));
     for (const one of former) if (one.ref !== undefined && !kept.has(one.ref)) this.stop(one);
     this.link(parent, (all) => all.filter(([id]) => !former.some(({ storedId }) => storedId === id)));
@@ -227,14 +217,13 @@ class Children {
     }
   }
 
-  private resume(former: Former): Former {
+  private resume(former: Former): void {
     for (const ref of subtreeOf(this.stopped, former.ref!)) {
       const child = this.stopped[ref]!;
       this.actors[ref] = child;
       delete this.stopped[ref];
       if (ref !== former.ref && child.code) this.declared.push(invokeKey(child.parent, child.id));
     }
-    return former;
   }
 
   private remove(ref: Ref): void {
@@ -259,8 +248,9 @@ function subtreeOf(actors: Record<Ref, StoredChild>, ref: Ref): Ref[] {
   return [ref, ...childrenOf(actors, ref).flatMap((child) => subtreeOf(actors, child))];
 }
 
-function formerOf(ref: Ref, { id, src, code }: StoredChild, nodes: readonly AnyStateNode[]): Former {
-  const stated = code === RENAMED ? { to: id } : undefined;
+function formerOf(ref: Ref, { id, src, code }: StoredChild, { former, nodes }: Comparison): Former {
+  const restored = former.matches.findLast(({ from }) => from === id);
+  const stated = code === RENAMED ? { to: restored?.to ?? id } : undefined;
   return { ref, id, storedId: id, src, code, state: stateOfInvoke(id, nodes), stated };
 }
 

@@ -22,8 +22,6 @@ export const RENAMED = '=';
 export interface Former extends Activity {
   /** Its ID in the record, after `upgrades`. Undefined if its state was not active. */
   readonly storedId?: string;
-  /** Its former `code`, if `code` is that of this release. */
-  readonly storedCode?: string;
   /** The child of an invoke. Undefined after `stopChild`. */
   readonly ref?: Ref;
   /** True for an invoke whose child no longer runs. */

@@ -11,6 +11,7 @@ import { digestOf, withSlots } from '../xstate/slots.ts';
 import type { Step } from '../xstate/step.ts';
 import { noteDataUse } from './data-use.ts';
 import { outlinesOf } from './outline.ts';
+import { type Key, pairBy } from './pairing.ts';
 import { renamingsOf, type StatedMatch } from './renamings.ts';
 
 /** The entry effects of one actor in one release. */
@@ -21,70 +22,46 @@ export interface EntryEffects {
 }
 
 type Entry = ReturnType<typeof describe>[number];
-type Traits = readonly (keyof Entry)[];
 
-/** The strongest first. */
-const EVIDENCE: readonly Traits[] = [
-  ['state', 'params', 'values'],
-  ['ref', 'path', 'params', 'values'],
-  ['state', 'params'],
-  ['ref', 'path', 'params'],
-  ['params', 'values'],
-  ['ref', 'params'],
-  ['params'],
-  ['state', 'values'],
-  ['state'],
-  ['ref', 'path'],
-  ['ref'],
+/** In the order in which they apply. */
+const KEYS: readonly Key<Entry>[] = [
+  {
+    partsOf: ({ type, ref, path, params, values = '' }) => [type, ref, path, params, values],
+    allowsTwins: true,
+  },
+  { partsOf: ({ type, ref, params, values = '' }) => [type, ref, params, values] },
+  // The values can differ between the processes of one program.
+  { partsOf: ({ type, ref, path, params }) => [type, ref, path, params], allowsTwins: true, isWhole: true },
+  { partsOf: ({ type, ref, path }) => [type, ref, path], isWhole: true },
 ];
 
-// COMPAT(0.4.0): it publishes no effects, and an unchanged program must start, so the order counts.
-/** With an outline, `checkEffects` leaves to it only effects that have stored no call. */
-const ORDER: readonly Traits[] = [['state', 'place'], ['state'], ['place'], []];
+/** For a former effect that no outline describes, its ID is all that is known. Its state may have been renamed. */
+const KEYS_WITHOUT_OUTLINE: readonly Key<Entry>[] = [
+  { partsOf: ({ slot }) => [slot] },
+  { partsOf: ({ type, place }) => [type, place], allowsTwins: true },
+];
 
-const share = (from: Entry, to: Entry, traits: Traits): boolean =>
-  from.type === to.type && traits.every((one) => from[one] !== undefined && from[one] === to[one]);
-
-/** `moved` has the new slot of each effect that continues, by its former slot. Only their order pairs the `unclear`. */
+/** `moved` has the new slot of each effect that continues, by its former slot. The `unclear` may continue too. */
 export function matchEffects(before: EntryEffects, now: EntryEffects, stated: readonly StatedMatch[] = []) {
   const [former, current] = [describe(before), describe(now)];
-  const [open, free] = [new Set(former), new Set(current)];
-  const moved = new Map<string, string>();
-  const alike = (all: Iterable<Entry>, one: Entry, traits: Traits) =>
-    [...all].filter((to) => share(one, to, traits));
-  const pair = (from: Entry, to: Entry | undefined) => {
-    open.delete(from);
-    if (to && free.delete(to)) moved.set(from.slot, to.slot);
-  };
+  const pairs = new Map<Entry, Entry>();
+  const open: Entry[] = [];
   for (const one of former) {
     const id = stated.find(({ ref, from }) => ref === one.ref && from === one.id)?.to;
     const heir = current.find((to) => to.ref === one.ref && to.id === id);
-    if (id !== undefined) pair(one, heir);
+    if (id === undefined) open.push(one);
+    else if (heir) pairs.set(heir, one);
   }
-  for (const traits of EVIDENCE)
-    for (const one of open) {
-      const [from, to] = [alike(open, one, traits), alike(free, one, traits)];
-      if (from.length !== to.length) continue;
-      if (from.length === 1 || (traits.includes('params') && areUnchanged(from, to)))
-        for (const [at, its] of from.entries()) pair(its, to[at]);
-    }
-  const unclear = [...open].flatMap((from) => {
-    const [rivals, candidates] = [alike(open, from, []), alike(free, from, [])];
-    return candidates.length > 0 && rivals.length + candidates.length > 2 ? { from, candidates } : [];
+  for (const key of KEYS) pairBy(key, open, current, pairs);
+  const unknown = open.filter(({ id }) => id === undefined);
+  for (const key of KEYS_WITHOUT_OUTLINE) pairBy(key, unknown, current, pairs);
+  const moved = new Map([...pairs].map(([to, from]) => [from.slot, to.slot]));
+  const isNew = (to: Entry) => !pairs.has(to) && !stated.some((one) => one.isDown && one.to === to.id);
+  const unclear = open.flatMap((from) => {
+    const candidates = current.filter((to) => to.type === from.type && isNew(to));
+    return !moved.has(from.slot) && candidates.length > 0 ? { from, candidates } : [];
   });
-  for (const traits of ORDER)
-    for (const one of open) {
-      const [heir] = alike(free, one, traits);
-      if (heir) pair(one, heir);
-    }
   return { moved, unclear };
-}
-
-/** For effects with one source text. Their values can differ between the processes of one program. */
-function areUnchanged(from: readonly Entry[], to: readonly Entry[]): boolean {
-  const areSiblings = (all: readonly Entry[]) => all.every(({ state }) => state === all[0]!.state);
-  const keep = (trait: keyof Entry) => from.every((one, at) => one[trait] === to[at]![trait]);
-  return areSiblings(from) && areSiblings(to) && (keep('place') || keep('values'));
 }
 
 /** Throws `UpgradeNeeded` if an effect has stored calls, and it is not certain which one continues it after `step`. */
@@ -118,9 +95,11 @@ export function checkEffects(
   const [id, ...ids] = [found.from, ...found.candidates].map((one) => JSON.stringify(one.id));
   const actor = machine?.actors?.[found.from.ref!]?.src;
   const options = actor === undefined ? '' : `, { actor: ${JSON.stringify(actor)} }`;
+  const renaming = (to: string | undefined) => `renameInvokes({ ${id}: ${to} }${options})`;
   throw new UpgradeNeeded(
-    `it is unclear whether the entry effect ${id} continues as ${ids.join(' or ')}, so it could repeat its calls; ` +
-      `append renameInvokes({ ${id}: "NEW" }${options}) to \`upgrades\`, with its new ID, or an unused one to stop it`,
+    `it is unclear whether the entry effect ${id} continues as ${ids.join(' or ')}; ` +
+      `if it is the same work, append ${ids.map(renaming).join(' or ')} to \`upgrades\`; ` +
+      `if it is other work, append ${renaming('"stopped"')}`,
   );
 }
 
@@ -140,11 +119,11 @@ function declaredIn(outline: Outline = [], { actors = {} }: StoredMachine = {}) 
 function describe({ slots, outline, machine }: EntryEffects) {
   const declared = new Map(declaredIn(outline, machine).map((one) => [one.slot, one]));
   const entries = slots.map((slot) => {
-    const [, state, type, place] = /^([^.]*)\.(.*)\.(\d+)$/s.exec(slot) ?? [];
+    const [, type, place] = /^[^.]*\.(.*)\.(\d+)$/s.exec(slot) ?? [];
     const { ref, stateId, params, values } = declared.get(slot) ?? {};
     const id = stateId && `entry.${type}.${place}.${stateId}`;
     // A state's ID starts with that of the machine, which may have changed.
-    return { slot, id, ref, state, path: stateId?.replace(/^[^.]*\./, ''), type, place, params, values };
+    return { slot, id, ref, path: stateId?.replace(/^[^.]*\./, ''), type, place, params, values };
   });
   return entries.sort((left, right) => Number(left.place) - Number(right.place));
 }

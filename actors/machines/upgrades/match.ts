@@ -1,42 +1,19 @@
 // Finds the invoke or timer of this release that continues each one of another release, within one machine. Pure.
 //
-// It compares whole machines, because the work of a state that the actor has left can move into one that is active.
-// Two are paired if `upgrades` says so, if only they share some evidence, or if they are all that a state has lost and
-// gained. Order is no evidence. A pair, or a possible pair, that could repeat something throws `UpgradeNeeded`.
+// An upgrade pairs two, or one of the keys in `pairing.ts` does. Other work is lost or new. If new work may be lost work
+// in another form, and could repeat it, the match throws `UpgradeNeeded` with the upgrades that decide it. It compares
+// whole machines, because the work of a state that the actor has left can move into one that is active.
 
 import type { AnyStateNode } from 'xstate';
 import type { Activity, MachineOutline } from '../../../schemas/custom/outline.ts';
-import { groupBy } from '../../../schemas/group-by.ts';
 import { UpgradeNeeded } from '../xstate/declarations.ts';
-import { isInline } from '../xstate/invoke-identity.ts';
 import type { Former, FormerMachine } from './former-machine.ts';
-import { canEnter, mayHaveLeft, pathOf } from './state-graph.ts';
+import { areAlike, givenId, KEYS, type Noun, pairBy } from './pairing.ts';
+import { canEnter, leaves, mayHaveLeft, pathOf } from './state-graph.ts';
 
 export interface Current extends Activity {
   /** Undefined if its state is not active. */
   readonly node?: AnyStateNode;
-}
-
-/** It applies only to an activity for which all its parts are known. */
-export type Evidence = (activity: Activity) => (string | undefined)[];
-
-/** How invokes and timers differ. */
-export interface Rules {
-  readonly noun: 'invoke' | 'timer';
-  /** The strongest first. */
-  readonly evidence: readonly Evidence[];
-  /** False if equal evidence is a coincidence. */
-  mayMatch?(from: Former, to: Current): boolean;
-  /** For two that no evidence pairs: true if they may be the same, in whichever states they are. */
-  resembles(from: Former, to: Current): boolean;
-  /** For two of one state: true if the second may have taken the place of the first. */
-  mayReplace(from: Former, to: Current): boolean;
-  /** True if what one state has lost can be paired with what it has gained, in any order. */
-  areReplaced(lost: readonly Former[], gained: readonly Current[]): boolean;
-  /** True if `from` may continue as `to`, although the former release had both. */
-  mayMerge(from: Former, to: Current): boolean;
-  /** True if nothing is repeated when `to` starts as if it were new. */
-  isHarmless?(from: Former, to: Current): boolean;
 }
 
 /** One active machine in both releases. */
@@ -60,107 +37,106 @@ export interface ContinuedMachine extends Comparison {
 
 const wasActive = ({ storedId }: Former): boolean => storedId !== undefined;
 const isActive = ({ node }: Current): boolean => node !== undefined;
+const isPending = ({ leftMs }: Former): boolean => leftMs !== undefined;
 
 export function locate(all: readonly Activity[], nodes: readonly AnyStateNode[]): Current[] {
   const byPath = new Map(nodes.map((node) => [pathOf(node), node]));
   return all.map((one) => ({ ...one, node: byPath.get(one.state!) }));
 }
 
-/** Returns the pairs of the active states. A former activity that was not active counts as finished. */
-export function match(all: Former[], current: Current[], rules: Rules, comparison: Comparison): Pairs {
-  const former = all.filter(({ isEntered }) => !isEntered);
-  const entered = matchByEvidence(
-    all.filter(({ isEntered }) => isEntered),
-    current,
-    rules,
-  );
-  const isFree = (from: Former, to: Current) => !entered.has(to) || rules.mayMerge(from, to);
-  const mayMatch = (from: Former, to: Current) => isFree(from, to) && rules.mayMatch?.(from, to) !== false;
-  const pairs = matchByEvidence(former, current, { ...rules, mayMatch });
-  const paired = new Set(pairs.values());
-  const lost = former.filter((one) => !one.stated && !paired.has(one));
-  const gained = current.filter((one) => !pairs.has(one));
-  const isInPlace = (from: Former, to: Current) =>
-    wasActive(from) === isActive(to) && (from.state ?? to.state) === to.state;
-  const mayContinue = (from: Former, to: Current) =>
-    isFree(from, to) && (rules.resembles(from, to) || (isInPlace(from, to) && rules.mayReplace(from, to)));
-  for (const one of lost) {
-    const candidates = gained.filter((to) => mayContinue(one, to));
-    const rivals = lost.filter((from) => candidates.some((to) => mayContinue(from, to)));
-    const isLocal = rivals.every((from) => candidates.every((to) => isInPlace(from, to)));
-    if (isLocal && rules.areReplaced(rivals, candidates)) {
-      const heir = candidates[rivals.indexOf(one)];
-      if (heir) pairs.set(heir, one);
-    } else if (wasActive(one) && candidates.some(isActive)) {
-      if (one.src !== '') throw unclear(one, candidates, rules.noun, comparison);
-    } else for (const to of candidates) checkMove(one, to, rules, comparison);
+/** Pairs the work that an upgrade or a key says is the same. */
+export function pairWork(noun: Noun, former: readonly Former[], current: readonly Current[]): Pairs {
+  const pairs: Pairs = new Map();
+  for (const from of former.filter(({ stated }) => stated)) {
+    const named = current.filter((to) => to.id === from.stated!.to && !pairs.has(to));
+    if (named.length > 0) pairs.set(named.find(isActive) ?? named[0]!, from);
   }
+  const open = former.filter(({ stated }) => !stated);
+  const mayPair = (from: Former, to: Current) => !givenId(from) || !givenId(to) || from.id === to.id;
+  for (const key of KEYS[noun]) {
+    pairBy(key, open.filter(wasActive), current.filter(isActive), pairs, mayPair);
+    pairBy(key, open, current, pairs, mayPair);
+  }
+  return pairs;
+}
+
+/** For work that no key has paired. */
+export interface Leftovers {
+  /** True if its place identifies it. */
+  keepsPlace(from: Former, to: Current): boolean;
+  /** The work that an earlier upgrade has stopped, and that a rollback continues. */
+  readonly stopped?: readonly Former[];
+}
+
+/** Returns the pairs of the active states. Former work that was not active counts as finished. Throws `UpgradeNeeded`. */
+export function match(
+  noun: Noun,
+  all: readonly Former[],
+  comparison: Comparison,
+  { keepsPlace, stopped = [] }: Leftovers,
+): Pairs {
+  const { isEdited, outline, nodes } = comparison;
+  const list = noun === 'invoke' ? 'invokes' : 'timers';
+  const current = locate(outline[list], nodes);
+  // An operator who moves an actor ends the work of the states that it leaves, unless the same invoke runs on.
+  const isLeft = ({ storedId }: Former) =>
+    isEdited &&
+    current.some(({ id }) => id === storedId) &&
+    !current.some(({ id, node }) => node && id === storedId);
+  const former = all.filter((one) => !isLeft(one) || one.hasEnded === false);
+  const pairs = pairWork(noun, former, isEdited ? current.filter(isActive) : current);
+  const paired = new Set(pairs.values());
+  const lost = former.filter((one) => !paired.has(one) && !one.stated && !one.isEntered && !isLeft(one));
+  // Without an outline, the work of the other states may always have been there.
+  const gained = () =>
+    current.filter((to) => !pairs.has(to) && (isActive(to) || comparison.former.outline?.[list]));
+  for (const from of [...lost]) {
+    const places = gained().filter((to) => keepsPlace(from, to));
+    const rivals = lost.filter((one) => places.some((to) => keepsPlace(one, to)));
+    if (places.length !== 1 || rivals.length !== 1) continue;
+    pairs.set(places[0]!, from);
+    lost.splice(lost.indexOf(from), 1);
+  }
+  for (const [to, from] of pairWork(noun, stopped, gained().filter(isActive))) pairs.set(to, from);
+  // The way back from an upgrade that has stopped this work, and has thereby called the other work new.
+  const isRestored = ({ id }: Current) =>
+    comparison.former.matches.some(({ to, isDown }) => isDown && to === id);
+  const added = gained().filter((to) => !isRestored(to));
+  for (const from of lost) checkLost(from, added, noun, comparison);
   for (const [to, from] of pairs) {
     const isStated = wasActive(from) ? from.stated : from.stated?.state !== undefined;
-    if (!isStated) checkMove(from, to, rules, comparison);
+    if (!isStated && !from.isEntered) checkMove(from, to, noun, comparison);
     if (!isActive(to) || !(wasActive(from) || isStated)) pairs.delete(to);
   }
   return pairs;
 }
 
-/** Activities that agree in everything that is known of them are interchangeable. */
-const sameness: Evidence = ({ id, src, state, code, done, error }) => [
-  id.replace(/^\d+\./, ''),
-  isInline(src) ? '' : src,
-  state,
-  code ?? '',
-  JSON.stringify([done, error]),
-];
-
-export function matchByEvidence(former: readonly Former[], current: readonly Current[], rules: Rules): Pairs {
-  const pairs: Pairs = new Map();
-  const open = new Set(former.filter(({ stated }) => !stated));
-  const pair = (from: Former, to: Current) => {
-    pairs.set(to, from);
-    open.delete(from);
-  };
-  for (const one of former.filter(({ stated }) => stated)) {
-    const named = current.filter((to) => to.id === one.stated!.to && !pairs.has(to));
-    if (named.length > 0) pair(one, named.find(isActive) ?? named[0]!);
-  }
-  for (const evidence of [sameness, ...rules.evidence]) {
-    if (open.size === 0) break;
-    const candidates = byEvidence(
-      current.filter((one) => !pairs.has(one)),
-      evidence,
-    );
-    for (const [key, group] of byEvidence([...open], evidence))
-      for (const onlyActive of [true, false]) {
-        const from = group.filter((one) => open.has(one) && (!onlyActive || wasActive(one)));
-        const to = (candidates.get(key) ?? []).filter(
-          (one) => !pairs.has(one) && (!onlyActive || isActive(one)),
-        );
-        if (from.length !== to.length || (from.length > 1 && evidence !== sameness)) continue;
-        for (const [at, one] of from.entries())
-          if (rules.mayMatch?.(one, to[at]!) !== false) pair(one, to[at]!);
-      }
-  }
-  return pairs;
+/** Throws if new work may be `from` in another form, and could repeat it. */
+function checkLost(from: Former, added: readonly Current[], noun: Noun, comparison: Comparison): void {
+  const areActive = (to: Current) => wasActive(from) && isActive(to);
+  const isInPlace = (to: Current) => areActive(to) && (from.state ?? to.state) === to.state;
+  const candidates = added.filter((to) => isInPlace(to) || areAlike(noun, from, to, areActive(to)));
+  const heirs = candidates.filter((to) => areActive(to) && (isPending(from) || !onlyLeaves(to, noun)));
+  // Nothing is known of an invoke that `stopChild` has removed from a record without an outline.
+  if (heirs.length > 0 && from.src !== '') throw unclear(from, heirs, noun, comparison);
+  for (const to of candidates) checkMove(from, to, noun, comparison);
 }
 
-function byEvidence<T extends Activity>(all: readonly T[], evidence: Evidence): Map<string, T[]> {
-  const groups = groupBy(all, (one) => {
-    const parts = evidence(one);
-    return parts.includes(undefined) ? '' : parts.join('\n');
-  });
-  groups.delete('');
-  return groups;
+/** True for a timer without actions that leaves its state, and so repeats nothing. */
+function onlyLeaves({ id, done, node }: Current, noun: Noun): boolean {
+  return noun === 'timer' && !done?.actions && (!node || leaves(node, id));
 }
 
 /** Throws if `to` could repeat what this actor has done as `from`. */
-function checkMove(from: Former, to: Current, rules: Rules, comparison: Comparison): void {
-  if ((wasActive(from) && isActive(to)) || rules.isHarmless?.(from, to)) return;
+function checkMove(from: Former, to: Current, noun: Noun, comparison: Comparison): void {
+  if (wasActive(from) && isActive(to)) return;
+  if (isPending(from) || onlyLeaves(to, noun)) return;
   const { former, outline, nodes } = comparison;
   const { states } = former.outline ?? {};
   const [before, now] = [[...former.paths.keys()], nodes.map(pathOf)];
   if (wasActive(from)) {
-    if (rules.noun === 'timer' && !canEnter(outline.states, now, to.state!)) return;
-    throw movedAway(from, to, rules.noun, comparison);
+    if (noun === 'timer' && !canEnter(outline.states, now, to.state!)) return;
+    throw movedAway(from, to, noun, comparison);
   }
   if (!isActive(to)) {
     // A new transition may lead back to work that has stayed where it was.
@@ -173,10 +149,8 @@ function checkMove(from: Former, to: Current, rules: Rules, comparison: Comparis
       return;
   }
   if (!states || mayHaveLeft(states, before, from.state!))
-    throw (isActive(to) ? movedIn : movedAway)(from, to, rules.noun, comparison);
+    throw (isActive(to) ? movedIn : movedAway)(from, to, noun, comparison);
 }
-
-export type Noun = Rules['noun'];
 
 const AGAIN = { invoke: 'run again under another key', timer: 'fire again' };
 
@@ -191,7 +165,7 @@ function addressOf(from: Former, noun: Noun, { former }: Comparison): { id: stri
 
 const idOf = (...args: Parameters<typeof addressOf>): string => JSON.stringify(addressOf(...args).id);
 
-export function movedAway(from: Former, to: Current, noun: Noun, comparison: Comparison): UpgradeNeeded {
+function movedAway(from: Former, to: Current, noun: Noun, comparison: Comparison): UpgradeNeeded {
   return new UpgradeNeeded(
     `the ${noun} ${idOf(from, noun, comparison)} has moved to the state ${JSON.stringify(to.state)}, where it would ` +
       `${AGAIN[noun]}; append a renameStates() that moves its actors there, or ` +
@@ -203,21 +177,18 @@ function movedIn(from: Former, to: Current, noun: Noun, comparison: Comparison):
   return new UpgradeNeeded(
     `the ${noun} ${idOf(from, noun, comparison)} may have ended, and would ${AGAIN[noun]} in the state ` +
       `${JSON.stringify(to.state)}, which is now active; append ${renaming(from, to.id, noun, comparison)} ` +
-      'to `upgrades` to count it as ended, or the same with an unused new ID to start it',
+      `to \`upgrades\` to count it as ended, or ${renaming(from, undefined, noun, comparison)} to start it`,
   );
 }
 
-export function unclear(
-  from: Former,
-  candidates: readonly Current[],
-  noun: Noun,
-  comparison: Comparison,
-): UpgradeNeeded {
-  const ids = candidates.map(({ id }) => JSON.stringify(id)).join(' or ');
+function unclear(from: Former, heirs: readonly Current[], noun: Noun, comparison: Comparison): UpgradeNeeded {
+  const ids = heirs.map(({ id }) => JSON.stringify(id)).join(' or ');
+  const renamings = heirs.map(({ id }) => renaming(from, id, noun, comparison)).join(' or ');
+  const advice = noun === 'invoke' && !givenId(from) ? '; an `id` identifies an invoke after any edit' : '';
   return new UpgradeNeeded(
-    `it is unclear whether the ${noun} ${idOf(from, noun, comparison)} continues as ${ids}, ` +
-      `so it could ${AGAIN[noun]}; ` +
-      `append ${renaming(from, 'NEW', noun, comparison)} to \`upgrades\`, with its new ID, or an unused one to stop it`,
+    `it is unclear whether the ${noun} ${idOf(from, noun, comparison)} continues as ${ids}; ` +
+      `if it is the same work, append ${renamings} to \`upgrades\`; ` +
+      `if it is other work, append ${renaming(from, undefined, noun, comparison)}${advice}`,
   );
 }
 

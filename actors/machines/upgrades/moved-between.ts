@@ -4,9 +4,11 @@
 import type { Activity, MachineOutline, Outline } from '../../../schemas/custom/outline.ts';
 import type { Ref, StoredChild } from '../../runtime/index.ts';
 import { UpgradeNeeded } from '../xstate/declarations.ts';
-import { ATTEMPT, HASH_LENGTH, isInline } from '../xstate/invoke-identity.ts';
+import { isInline } from '../xstate/invoke-identity.ts';
 import type { Former } from './former-machine.ts';
-import { type ContinuedMachine, type Noun, renaming } from './match.ts';
+import { type ContinuedMachine, renaming } from './match.ts';
+import { isRetryOutline } from './match-invokes.ts';
+import { areAlike, KEYS, type Noun, pairBy } from './pairing.ts';
 import { canEnter, mayHaveLeft, pathOf } from './state-graph.ts';
 
 /** The machines of one actor. */
@@ -34,29 +36,6 @@ interface CurrentWork extends Work {
   mayStart(): boolean;
 }
 
-const nameOf = ({ src }: Activity) => (isInline(src) ? undefined : src);
-
-/** The strongest first. Each applies only if all its parts are known. */
-const EVIDENCE: Record<Noun, readonly ((one: Activity) => unknown[])[]> = {
-  invoke: [
-    (one) => [nameOf(one) ?? '', one.code, one.state, one.id],
-    (one) => [nameOf(one) ?? '', one.code],
-    (one) => [nameOf(one), one.state],
-    (one) => [nameOf(one)],
-    ({ id }) => [/^\d+\./.test(id) ? undefined : id],
-    ({ code }) => [code?.slice(0, HASH_LENGTH)],
-  ],
-  timer: [
-    ({ src, done, state }) => [src, done, state],
-    ({ done, state }) => [done, state],
-    ({ src, done }) => [src, done?.actions],
-    ({ done }) => [done?.actions],
-    ({ src, state }) => [src, state],
-    ({ src }) => [src],
-    ({ done }) => [done?.targets],
-  ],
-};
-
 const AGAIN = { invoke: 'run again under another key', timer: 'lose its start or fire again' };
 
 /** Throws `UpgradeNeeded` if one machine has lost work that may have started, and another would start it. */
@@ -78,22 +57,21 @@ export function checkMovedBetween(family: Family): void {
   }
 }
 
-/** The possible moves. With equal evidence, work has stayed in its machine. */
+/** The work that one machine has lost, with the work like it that another has gained. */
 function* moves(noun: Noun, before: readonly FormerWork[], now: readonly CurrentWork[]) {
-  let lost = before.filter((one) => one.noun === noun);
-  const gained = now.filter((one) => one.noun === noun);
-  for (const evidence of EVIDENCE[noun]) {
-    const areAlike = (from: Work, to: Work) => {
-      const parts = evidence(from.activity);
-      return !parts.includes(undefined) && JSON.stringify(parts) === JSON.stringify(evidence(to.activity));
-    };
-    lost = lost.filter((from) => {
-      const at = gained.findIndex((to) => to.child === from.child && areAlike(from, to));
-      if (at >= 0) gained.splice(at, 1);
-      return at < 0;
-    });
-    for (const from of lost) for (const to of gained) if (areAlike(from, to)) yield [from, to] as const;
+  const former = before.filter((one) => one.noun === noun);
+  const current = now.filter((one) => one.noun === noun);
+  const stayed = new Map<CurrentWork, FormerWork>();
+  for (const key of KEYS[noun]) {
+    const partsOf = ({ child = '-', activity }: Work) => [child, ...key.partsOf(activity)];
+    pairBy({ partsOf, allowsTwins: true }, former, current, stayed);
   }
+  const kept = new Set(stayed.values());
+  const gained = current.filter((one) => !stayed.has(one));
+  for (const from of former.filter((one) => !kept.has(one)))
+    for (const to of gained)
+      if (from.child !== to.child && areAlike(noun, from.activity, to.activity, noun === 'timer'))
+        yield [from, to] as const;
 }
 
 function formerWork(ref: Ref, family: Family): FormerWork[] {
@@ -174,9 +152,8 @@ function spawnable({ machines = {}, invokes }: MachineOutline): string[] {
   return Object.keys(machines).filter((name) => !invokes.some(({ src }) => src === name));
 }
 
-/** The machine of `withRetry` has no work of its own. */
 function workOf({ invokes, timers = [] }: MachineOutline): Work[] {
-  if (invokes.some(({ id, src }) => id === ATTEMPT && src === ATTEMPT)) return [];
+  if (isRetryOutline({ invokes })) return [];
   return [
     ...invokes.map((activity): Work => ({ noun: 'invoke', activity })),
     ...timers.map((activity): Work => ({ noun: 'timer', activity })),

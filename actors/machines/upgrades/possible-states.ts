@@ -5,7 +5,6 @@ import { ROOT } from '../record/stored-machine.ts';
 import { type Charts, nodesOf } from '../xstate/charts.ts';
 import { activeNodes, invokeKey, isFinalState, timerKey, UpgradeNeeded } from '../xstate/declarations.ts';
 import { FormerMachine } from './former-machine.ts';
-import { locate } from './match.ts';
 import { matchInvokes } from './match-invokes.ts';
 import { checkMovedBetween } from './moved-between.ts';
 import { outlineOf, outlinesOf } from './outline.ts';
@@ -38,7 +37,7 @@ export function unmatchedInvokes(outline: Outline, paths: readonly string[], cha
     });
     try {
       const [comparison, formerInvokes] = [{ former, outline: own, nodes }, former.invokes(() => undefined)];
-      const pairs = matchInvokes(formerInvokes, locate(own.invokes, nodes), chart, comparison);
+      const pairs = matchInvokes(formerInvokes, chart, comparison);
       const machines = new Map([[ROOT, { ...comparison, invokes: pairs, formerInvokes }]]);
       checkMovedBetween({ machines, actors: {}, outline: outlinesOf(charts) });
       return [];

@@ -43,8 +43,6 @@ export interface Ending {
   readonly isNew?: boolean;
   /** Its actions may have run, or would need a result that is not stored. */
   readonly skipsActions?: boolean;
-  /** Returns the error if it is not certain that the event is this release's. */
-  doubt?(): UpgradeNeeded;
 }
 
 /** `ended` has the machine's finished invokes and fired timers. Throws `UpgradeNeeded`. */
@@ -84,9 +82,7 @@ function takeTransitions(
     // An earlier transition of this step has left the state. If that is active again, the ending is not of this visit.
     if (exits.exited.has(ending.node)) return [];
     const transition = transitionFor(ending, event, snapshot);
-    if (!transition) return [];
-    problem ??= ending.doubt?.();
-    return [transition];
+    return transition ? [transition] : [];
   });
   try {
     member.actor._send(trigger);

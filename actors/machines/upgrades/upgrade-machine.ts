@@ -22,8 +22,7 @@ import { noteDataUse } from './data-use.ts';
 import { type DeclaredFields, type Field, isMissing } from './declared-fields.ts';
 import { evaluate } from './evaluate.ts';
 import { initialContextOf, newChildFields, newRootFields, withNestedFields } from './initial-context.ts';
-import { type ContinuedMachine, unclear } from './match.ts';
-import { isSameWork } from './match-invokes.ts';
+import type { ContinuedMachine } from './match.ts';
 import { complete, type Ending, settle } from './settle.ts';
 
 export interface Upgrade extends FormerRelease {
@@ -98,8 +97,7 @@ function finishedInvokes(
     const { status, output, error } = child?.getSnapshot() ?? {};
     if ((status !== 'done' && status !== 'error') || finished.some((one) => one.actor === child)) return [];
     const payload = () => ({ actorId: id, ...(status === 'done' ? { output } : { error }) });
-    const doubt = isSameWork(from, to) ? undefined : () => unclear(from, [to], 'invoke', machine);
-    return [{ node, type: `xstate.${status}.actor.${id}`, payload, former: from[status], doubt }];
+    return [{ node, type: `xstate.${status}.actor.${id}`, payload, former: from[status] }];
   });
 }
 

@@ -90,7 +90,7 @@ function answer(message: string, actor: Actor, next: Release, { repeats, skips }
   const uid = actor.release.uids.get(actor.record.actor.release.declared?.[at]?.split('/').at(-1) ?? id)!;
   const heir = [...next.uids].find(([, one]) => one === uid)?.[0] ?? `unused${uid}`;
   if (printed!.startsWith('stopped')) repeats.add(uid);
-  else if (printed !== 'NEW') skips.add(uid);
+  else if (!message.includes('unclear')) skips.add(uid);
   const to = printed!.startsWith('stopped') ? printed! : heir;
   const rename = name === 'renameTimers' ? renameTimers : renameInvokes;
   return rename({ [id]: to }, JSON.parse(options.replace(/(\w+): /g, '"$1": ')));
@@ -141,8 +141,10 @@ function* differences(before: Actor, actor: Actor, { repeats, skips }: Author): 
     if (actor.release.isChild && actor.record.actor.value !== 'ended') yield 'it waits for a finished child';
     return;
   }
-  // An invoke or a timer that takes the place of another one continues it.
+  // A timer that has the ID or the transitions of a fired one has fired.
   const mayReplace = [...actor.ended].some((uid) => !current!.has(uid));
+  const isTimer = (uid: number) =>
+    nodesIn(actor.release.root).some(({ timers }) => timers.some((one) => one.uid === uid));
   const oracle = underXstate(
     actor.release,
     states,
@@ -150,7 +152,7 @@ function* differences(before: Actor, actor: Actor, { repeats, skips }: Author): 
   );
   if (String(oracle.states.sort()) !== String(states)) return yield 'it rests where xstate would not';
   for (const uid of oracle.open.filter((one) => !open.includes(one) && !skips.has(one))) {
-    if (mayReplace && !former!.has(uid)) actor.ended.add(uid);
+    if (mayReplace && isTimer(uid) && !former!.has(uid)) actor.ended.add(uid);
     else yield `${uid} is lost`;
   }
   for (const uid of open) if (!oracle.open.includes(uid)) yield `${uid} was not stopped`;
@@ -166,8 +168,10 @@ function* differences(before: Actor, actor: Actor, { repeats, skips }: Author): 
       yield `the timer ${uid} has lost its start`;
   }
   for (const { uid, input } of actor.running)
-    if (input.uid !== uid && current!.has(input.uid) && former!.has(input.uid))
-      yield `${uid} has the input of ${input.uid}`;
+    if (input.uid !== uid) yield `${uid} has the input of ${input.uid}`;
+  for (const { uid, key } of actor.running)
+    for (const [other, keys] of before.keys)
+      if (other !== uid && keys.has(key)) yield `${uid} has the key of ${other}`;
 }
 
 /** The states that an actor in these can still enter, and that do not pass it on at once. */

@@ -20,7 +20,14 @@ test('an accepted deploy repeats nothing, loses nothing and settles, and a refus
   const failed = deploys.filter(({ faults }) => faults.length > 0);
   const faults = tally(failed.flatMap((one) => [...new Set(one.faults.map(reasonOf))]));
   if (DEPLOYS)
-    console.log({ refused: refused.length, reasons: tally(refused), failed: failed.length, faults, byShape });
+    console.log({
+      refused: refused.length,
+      reasons: tally(refused),
+      failed: failed.length,
+      faults,
+      rollbacks: tally(deploys.flatMap(({ rollback }) => (rollback ? reasonOf(rollback) : []))),
+      byShape,
+    });
   const lines = failed.map(
     (one) => `seed ${one.seed} (${one.names}): ${one.faults} ${one.refusals.slice(-1)}`,
   );

@@ -1,6 +1,13 @@
 // An invocation that is running during a deploy keeps its idempotency key and its input, or the release is refused.
-import { createMachine, fromPromise } from 'xstate';
-import { defineKind, invocationOf, renameInvokes, renameStates, withRetry } from '../../../index.ts';
+import { createMachine, fromPromise, spawnChild } from 'xstate';
+import {
+  askActor,
+  defineKind,
+  invocationOf,
+  renameInvokes,
+  renameStates,
+  withRetry,
+} from '../../../index.ts';
 import { startKinds } from '../../support/user-kinds.ts';
 
 let runs: { name: string; key: string; input: unknown; finish: () => void }[];
@@ -36,12 +43,12 @@ async function startPayment(first: ReturnType<typeof release>) {
 
 const named = () => release({ invoke: pay('charge') });
 const inline = () => release({ invoke: pay(charge) });
-const worker = (id: string) =>
+const worker = (id: string, states = {}) =>
   createMachine({
     id,
     invoke: { src: charge, input: { card: 'visa' }, onDone: '.done' },
     initial: 'busy',
-    states: { busy: {}, done: { type: 'final' } },
+    states: { busy: {}, done: { type: 'final' }, ...states },
   });
 
 test.each<[string, typeof named, typeof named]>([
@@ -54,9 +61,14 @@ test.each<[string, typeof named, typeof named]>([
   ['the machine gets an ID', named, () => release({ invoke: pay('charge') }, { id: 'order' })],
   ['the invoke gets an ID', named, () => release({ invoke: pay('charge', { id: 'pay' }) })],
   [
-    'the logic is renamed and edited',
+    'the logic is edited',
     named,
-    () => release({ invoke: pay('bill') }, { actors: { bill: editedCharge } }),
+    () => release({ invoke: pay('charge') }, { actors: { charge: editedCharge } }),
+  ],
+  [
+    'the logic is renamed and edited under its ID',
+    () => release({ invoke: pay('charge', { id: 'pay' }) }),
+    () => release({ invoke: pay('bill', { id: 'pay' }) }, { actors: { bill: editedCharge } }),
   ],
   [
     'the invoke moves to another state',
@@ -69,13 +81,9 @@ test.each<[string, typeof named, typeof named]>([
     () => release({ invoke: [{ src: other }, pay(charge)] }),
   ],
   [
-    'inline logic gets a name and withRetry',
-    inline,
-    () =>
-      release(
-        { invoke: [{ src: 'other' }, pay('bill')] },
-        { actors: { other, bill: withRetry(charge, { timeoutMs: 60_000 }) } },
-      ),
+    'its inline child machine gets another state',
+    () => release({ invoke: pay(worker('a')) }),
+    () => release({ invoke: pay(worker('a', { failed: {} })) }),
   ],
   [
     'two inline invokes change places',
@@ -87,7 +95,7 @@ test.each<[string, typeof named, typeof named]>([
     () => release({ invoke: pay('a') }, { actors: { a: worker('a') } }),
     () => release({ invoke: pay('b') }, { id: 'order', actors: { b: worker('b') } }),
   ],
-])('the key survives a deploy and a rollback when %s [long]', async (_, first, second) => {
+])('the key survives a deploy and a rollback when %s', async (_, first, second) => {
   const { deploy, charges, phase } = await startPayment(first());
   await deploy(second());
   await deploy(first());
@@ -121,17 +129,87 @@ test('a finished invoke does not run again under its new ID', async () => {
   expect(runs.map(({ name }) => name)).toEqual(['charge', 'other']);
 });
 
-test('other logic in the same place gets its own input', async () => {
-  const { deploy } = await startPayment(named());
-  await deploy(release({ invoke: { src: 'other', input: { order: 1 } } }, { actors: { other } }));
+/** The upgrades that a refusal prints: those for the same work, and then the one for other work. */
+async function printedBy(deploying: Promise<void>): Promise<any[]> {
+  const message = await deploying.then(() => 'accepted', String);
+  expect(message).toContain('it is unclear whether the invoke');
+  const texts = message.match(/renameInvokes\(\{.*?\}\)/g)!;
+  return texts.map((text) => new Function('renameInvokes', `return ${text}`)(renameInvokes));
+}
+
+const step = (name: string) => fromPromise((args) => record(name, args));
+const next = () => ({ card: 'next' });
+
+describe.each<[string, object, object]>([
+  [
+    'ID, name, logic and input',
+    pay('charge', { id: 'a', input: {} }),
+    pay('other', { id: 'b', input: next }),
+  ],
+  ['ID', pay('charge', { id: 'a', input: { op: 1 } }), pay('charge', { id: 'b', input: { op: 2 } })],
+  ['name for logic from one factory', pay('first', { input: next }), pay('second', { input: next })],
+  ['inline logic', pay(charge, { input: next }), pay(other, { input: next })],
+  ['input', pay('charge'), pay('charge', { input: next })],
+])('an invoke with another %s', (_, before, after) => {
+  const actors = { charge, other, first: step('first'), second: step('second') };
+  const first = () => release({ invoke: before }, { actors });
+  const second = (upgrades?: unknown) => release({ invoke: after }, { actors, upgrades });
+  const keys = () => runs.map(({ key }) => runs.findIndex((one) => one.key === key));
+
+  test('keeps the key only if the upgrade says that it is the same work', async () => {
+    const { deploy } = await startPayment(first());
+    const [same] = await printedBy(deploy(second()));
+    await deploy(second([same]));
+    await deploy(first());
+    expect(keys()).toEqual([0, 0, 0]);
+  });
+
+  test('gets its own key as other work, and a rollback continues the former work', async () => {
+    const { deploy } = await startPayment(first());
+    const [, stopped] = await printedBy(deploy(second()));
+    await deploy(second([stopped]));
+    await deploy(first());
+    expect(keys()).toEqual([0, 1, 0]);
+  });
+});
+
+test('other logic under the same ID gets its own input', async () => {
+  const { deploy } = await startPayment(release({ invoke: pay('charge', { id: 'pay' }) }));
+  await deploy(release({ invoke: { id: 'pay', src: 'other', input: { order: 1 } } }, { actors: { other } }));
   expect(runs[1]).toMatchObject({ name: 'other', key: runs[0]!.key, input: { order: 1 } });
+});
+
+test('an inline askActor continues although its text has changed with Troupe, unless its input has', async () => {
+  const asking = (text: string, input: unknown) => {
+    const src: any = askActor(named() as any);
+    src.config.toString = () => text;
+    return release({ invoke: { src, input, onError: {} } });
+  };
+  const question = () => ({ id: 'b', event: { type: 'poke' } });
+  const { deploy } = await startPayment(asking('0.12', question));
+  await deploy(asking('0.13', question));
+  await printedBy(deploy(asking('0.14', () => question())));
+});
+
+test('a spawned child continues with other inline logic only after an upgrade', async () => {
+  const spawning = (all: unknown[], upgrades?: unknown) =>
+    release({ entry: all.map((logic: any) => spawnChild(logic)) }, { upgrades });
+  const { deploy, charges } = await startPayment(spawning([charge]));
+  await deploy(spawning([other, charge]));
+  const [from, to] = [1, 0].map((place) => `xstate.spawn.${place}.(machine).charging`);
+  await expect(deploy(spawning([editedCharge]))).rejects.toThrow(`renameInvokes({ "${from}": "${to}" })`);
+  await deploy(spawning([editedCharge], [renameInvokes({ [from!]: to! })]));
+  await deploy(spawning([other, charge]));
+  expect(charges().map(({ key }) => key)).toEqual(Array(4).fill(runs[0]!.key));
 });
 
 test('an ambiguous edit is refused with the upgrade that resolves it', async () => {
   const edited = (upgrades?: unknown) =>
     release({ invoke: [{ src: other }, pay(editedCharge, { input: { card: 'new' } })] }, { upgrades });
   const { deploy, charges } = await startPayment(inline());
-  await expect(deploy(edited())).rejects.toThrow('append renameInvokes({ "0.(machine).charging": "NEW" })');
+  await expect(deploy(edited())).rejects.toThrow(
+    'or renameInvokes({ "0.(machine).charging": "1.(machine).charging" }) to',
+  );
   await deploy(edited([renameInvokes({ '0.(machine).charging': '1.(machine).charging' })]));
   await deploy(inline());
   expect(charges().map(({ key, input }) => [key, input])).toEqual(

@@ -192,26 +192,48 @@ test('an upgrade does not take an `onDone` whose event an inner state has handle
   expect((await status()).phase).toEqual({ open: 'seen' });
 });
 
-describe('when a bundler changes the text of all inline logic', () => {
-  const inline = (text: string) => ({
-    src: fromPromise(Object.assign(async () => runs.push(text), { toString: () => text })),
+test.each([
+  ['this release', false],
+  ['a release without an outline', true],
+])('finished logic of %s with another source text stays finished under its name or ID', async (_, isOld) => {
+  const logicOf = (text: string) =>
+    fromPromise(Object.assign(async () => runs.push(text), { toString: () => text }));
+  const invoking = (named: string, inline: string) =>
+    release(
+      { invoke: [{ src: 'named' }, { id: 'inline', src: logicOf(inline) }] },
+      { actors: { named: logicOf(named) } },
+    );
+  const { deploy, dropOutlines } = await start(invoking('a', 'b'));
+  if (isOld) await dropOutlines();
+  await deploy(invoking('c', 'd'));
+  expect(runs).toEqual(['a', 'b']);
+});
+
+describe('a timer whose delay and actions both change', () => {
+  const waiting = (after: object, upgrades?: unknown) => release({ after }, { upgrades });
+  const noting = (by: string) => ({ actions: { type: 'noted', params: by }, guard: () => !!runs.push(by) });
+
+  test('keeps its start if it is pending, and is the only one', async () => {
+    const { world, deploy } = await start(waiting({ 60000: noting('a') }));
+    await world.clock.advance(30_000);
+    await deploy(waiting({ 50000: noting('b') }));
+    await world.clock.advance(20_000);
+    expect(runs).toEqual(['b']);
   });
 
-  test('the only invoke of each state stays finished', async () => {
-    const regions = (a: string, b: string) =>
-      release({ type: 'parallel', states: { a: { invoke: inline(a) }, b: { invoke: inline(b) } } });
-    const { deploy } = await start(regions('a', 'b'));
-    await deploy(regions('c', 'd'));
-    expect(runs).toEqual(['a', 'b']);
+  test('needs an upgrade if another one may be its heir', async () => {
+    const { deploy } = await start(waiting({ 60000: noting('a') }));
+    await expect(deploy(waiting({ 40000: noting('b'), 50000: noting('c') }))).rejects.toThrow(
+      'renameTimers({ "xstate.after.60000.m.open": "xstate.after.40000.m.open" }) or renameTimers(',
+    );
   });
 
-  test('two invokes of one state keep their order only if 0.4.0 has stored them', async () => {
-    const both = (...texts: string[]) => release({ invoke: texts.map(inline) });
-    const { deploy, dropOutlines } = await start(both('a', 'b'));
-    await expect(deploy(both('c', 'd'))).rejects.toThrow('unclear');
-    await dropOutlines();
-    await deploy(both('c', 'd'));
-    expect(runs).toEqual(['a', 'b']);
+  test('needs an upgrade if it has fired, unless it only leaves the state', async () => {
+    const { world, deploy, status } = await start(waiting({ 100: noting('a') }));
+    await expect(deploy(waiting({ 200: noting('b') }))).rejects.toThrow('it is unclear whether the timer');
+    await deploy(waiting({ 200: 'done' }));
+    await world.clock.advance(1_000);
+    expect([runs, (await status()).phase]).toEqual([['a'], 'done']);
   });
 });
 
@@ -256,12 +278,25 @@ describe('entry effects of one name', () => {
     const first = await serve('first', [order(before)]);
     await run(api.actor(order(before), 'a').apply({}));
     first.crash();
-    await expect(serve('refused', [order(after)])).rejects.toThrow(`renameInvokes({ "${idOf(1)}": "NEW" })`);
+    await expect(serve('refused', [order(after)])).rejects.toThrow(
+      `renameInvokes({ "${idOf(1)}": "stopped" })`,
+    );
     await world.clock.advance(30_000);
     await serve('next', [order(after, [renameInvokes(ids)])]);
     await world.clock.advance(10_000);
     const wallets = await run<any[]>(Promise.all(['a', 'b'].map((id) => api.actor(Wallet, id).get())));
     expect(wallets.map(({ status }) => status.context.n)).toEqual([1, 1]);
+  });
+
+  test('that change their source text and their places need an upgrade', async () => {
+    const { run, api, serve } = await startKinds(Wallet);
+    const order = (open: object) => release(open, { effects: { credit } });
+    const first = await serve('first', [order(crediting('ab'))]);
+    await run(api.actor(order({}), 'a').apply({}));
+    first.crash();
+    await expect(serve('refused', [order(fromFactory('ba'))])).rejects.toThrow(
+      `or renameInvokes({ "${idOf(1)}": "${idOf(2)}" })`,
+    );
   });
 
   test('that have made no call need no upgrade', async () => {
@@ -306,7 +341,6 @@ describe('entry effects of one name', () => {
   test.each([
     ['have one source text and change places', fromFactory('ab'), fromFactory('ba'), [1, 1]],
     ['have one source text and gain a first', fromFactory('ab'), fromFactory('cab'), [1, 1]],
-    ['change their source text and their places', crediting('ab'), fromFactory('ba'), [1, 1]],
     [
       'look the same and stay',
       opaque('ab'),

@@ -127,8 +127,10 @@ test('a changed invoke replaces the running one, and a finished one does not run
     });
   const actors = { once: work('once'), first: work('first'), second: work('second') };
   const chart = (...more: object[]) => ({ states: { a: { invoke: [{ src: 'once' }, ...more] } } });
-  const { deploy } = await start(release(chart({ src: 'first' }), { actors }));
-  await deploy(release(chart({ src: 'second' }), { actors: { once: actors.once, second: actors.second } }));
+  const { deploy } = await start(release(chart({ id: 'work', src: 'first' }), { actors }));
+  await deploy(
+    release(chart({ id: 'work', src: 'second' }), { actors: { once: actors.once, second: actors.second } }),
+  );
   const { hosts } = await deploy(release(chart(), { actors }));
   expect(runs).toEqual(['once', 'first', 'second']);
   expect(hosts[0]!.view.get(KEY)!.record.actor.settled).toBe(true);
