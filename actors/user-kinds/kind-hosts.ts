@@ -34,7 +34,7 @@ import { WAKE } from '../runtime/index.ts';
 import { serveRepublishing, withSubscriptionsIn } from './hosting/pod-streams.ts';
 import { connectService, type ServiceOptions } from './hosting/service-connection.ts';
 import { withPacedLeases, withSharedLeases } from './hosting/shared-leases.ts';
-import { allFinished, drain, handOver, whileHosting } from './kind-lifecycle.ts';
+import { allFinished, drain, handOver } from './kind-lifecycle.ts';
 import { publishChecked } from './publish-kinds.ts';
 
 export type KindHostOptions = Pick<
@@ -105,8 +105,6 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
     const source = { world, cluster, view, bucket: opened.buckets.objects };
     const replica = { definitions, hotReload: options.hotReload, service: options.service };
     const check = () => checkKinds(replica, source, consumers);
-    // Older replicas of every kind learn of this release before any of its actors sends them a new event.
-    await publishChecked(check, shared, opened.settings.shards);
     const paced = withPacedLeases(opened, world.clock);
     const start = async (definition: DurableKind) => {
       const own = {
@@ -124,7 +122,14 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
       publishInEachEpoch(host, definition);
       if (service) wakeLateArrivals(host);
     };
-    await whileHosting(kinds, () => allFinished(definitions.map(start)));
+    // Older replicas of every kind learn of this release before any of its actors sends them a new event.
+    const stopAnswering = await publishChecked(check, {
+      ...shared,
+      view,
+      definitions,
+      shards: opened.settings.shards,
+    });
+    await allFinished(definitions.map(start)).finally(stopAnswering);
   } catch (error) {
     await stop();
     throw error;
@@ -218,7 +223,7 @@ function stopIfReplaced(host: Host, definition: DurableKind): void {
 
 /** A store that went back may lack the kind, or have an earlier release of it. */
 function publishInEachEpoch(host: Host, definition: DurableKind): void {
-  const { world, view, limits, stopped } = host;
+  const { world, cluster, mail, view, limits, stopped } = host;
   const policy = {
     clock: world.clock,
     delayMs: exponential(100, 5_000),
@@ -226,7 +231,8 @@ function publishInEachEpoch(host: Host, definition: DurableKind): void {
     retryIf: isUnanswered,
   };
   const check = async () => [await checkRelease(definition, host)];
-  const publishAgain = () => publishChecked(check, host, limits.shards);
+  const publisher = { world, cluster, mail, view, definitions: [definition], shards: limits.shards };
+  const publishAgain = () => publishChecked(check, publisher).then((stopAnswering) => stopAnswering());
   const unsubscribe = view.onEpoch(() => {
     retry(policy, stopped, publishAgain).catch((error: unknown) => {
       const fields = { kind: definition.kind.kind, message: String(error) };

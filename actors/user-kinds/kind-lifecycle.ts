@@ -17,22 +17,25 @@ export async function allFinished(work: readonly Promise<unknown>[]): Promise<vo
 }
 
 /**
- * Answers the pings of every kind during `work`. One kind's actors can run before another's host has started, or after
- * it has stopped. Their requests must then wait, because a machine would store `NO_HOST` as the result of its work.
+ * Answers the pings of every kind, once `ready` has settled, until the returned function is called. One kind's actors
+ * can run before another's host has started, or after it has stopped. Their requests must then wait, because a machine
+ * would store `NO_HOST` as the result of its work.
  */
-export async function whileHosting<T>(
+export function answerPingsOf(
   { world, cluster, definitions }: Kinds,
-  work: () => Promise<T>,
-): Promise<T> {
+  ready: Promise<void> = Promise.resolve(),
+): () => void {
   const { hosted } = subjectsOf(cluster);
   const pings = definitions.map(({ kind }) =>
-    world.bus.subscribe(hosted(kind.plural).ping, (message) => message.respond(new Uint8Array())),
+    world.bus.subscribe(hosted(kind.plural).ping, (message) => {
+      const answer = () => message.respond(new Uint8Array());
+      // The connection may have closed meanwhile.
+      ready.then(answer, answer).catch(() => {});
+    }),
   );
-  try {
-    return await work();
-  } finally {
+  return () => {
     for (const ping of pings) ping.unsubscribe();
-  }
+  };
 }
 
 /** Waits for the running promises, handlers and effects of all kinds. Their shards are served meanwhile. */
@@ -73,7 +76,8 @@ export function handOver(kinds: Kinds, hosts: readonly Host[]): Promise<void> {
     }
     await host.stop();
   };
-  return whileHosting(kinds, () => allFinished(hosts.map(stop)));
+  const stopAnswering = answerPingsOf(kinds);
+  return allFinished(hosts.map(stop)).finally(stopAnswering);
 }
 
 async function untilIdle(hosts: readonly Host[]): Promise<void> {

@@ -5,7 +5,7 @@ import { checkSameStore } from '../../actors/cluster/same-store.ts';
 import { type Host, hostFamilies, serveHostMetrics } from '../../actors/resources/index.ts';
 import { succeedsWithin, WriteFailures } from '../../actors/runtime/index.ts';
 import { type KindHosts, startKindHosts } from '../../actors/user-kinds/kind-hosts.ts';
-import { whileHosting } from '../../actors/user-kinds/kind-lifecycle.ts';
+import { answerPingsOf } from '../../actors/user-kinds/kind-lifecycle.ts';
 import { type StandaloneOptions, startStandalone } from '../../actors/user-kinds/standalone.ts';
 import type { Family } from '../../messaging/telemetry/metrics.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -39,7 +39,9 @@ export class Replica implements Tier {
     const standalone = options.credential ? undefined : await startStandalone(options);
     const replica = new Replica(options, standalone ?? (await joinCluster(options)));
     void standalone?.adopted.then(() => {
-      if (!replica.#stopped) replica.#rejoining = whileHosting(options, () => replica.#rejoin());
+      if (replica.#stopped) return;
+      const stopAnswering = answerPingsOf(options);
+      replica.#rejoining = replica.#rejoin().finally(stopAnswering);
     });
     return replica;
   }

@@ -56,11 +56,15 @@ export function announcedRelease(
   };
 }
 
-/** The annotation after this release has started. It is unchanged if the release was also the last one to start. */
+/**
+ * The annotation after this release has started. It is unchanged if the release was also the last one to start, and
+ * `isRunning`. Otherwise it changes, so that a release whose check has found no replica is checked again.
+ */
 export function publishedRelease(
   definition: DurableDefinition,
   { checked: last, started, rollback }: Releases,
   nowMs: number,
+  isRunning = true,
 ): CheckedRelease {
   const { id, handlers } = definition.announced();
   const [digest, version] = [definition.release(), newestVersion(definition)];
@@ -72,13 +76,16 @@ export function publishedRelease(
   const schedules = scheduleEvents(definition);
   const derived = derivedAlike(definition, last?.version === version ? last : undefined);
   const fields = publishedFields(definition, last);
+  const activeAt = isRunning ? (latest?.activeAt ?? 0) : Math.max(nowMs, (latest?.activeAt ?? 0) + 1);
   if (latest?.id === id)
     return {
       ...last!,
       fields,
       derived,
       shortKeys: true,
-      releases: withinLimit(former.map((one) => (one === latest ? { ...one, outline, schedules } : one))),
+      releases: withinLimit(
+        former.map((one) => (one === latest ? { ...one, activeAt, outline, schedules } : one)),
+      ),
     };
   const replaced = { activeAt: nowMs, outline: latestOutline({ checked: last, started }) };
   const serial = Math.max(latest?.serial ?? 0, rollback?.serial ?? 0) + 1;

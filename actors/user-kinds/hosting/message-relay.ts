@@ -236,10 +236,15 @@ function ownProgress(type: string, body: unknown): object {
 function ownDefinition(name: string, body: unknown): object {
   const { group, names, scope, versions } = (body as CustomResourceDefinition | undefined)?.spec ?? {};
   const { apiVersion, kind } = definitionKind;
-  const given = (body as CustomResourceDefinition | undefined)?.metadata?.annotations ?? {};
+  const { annotations: given, resourceVersion } =
+    (body as CustomResourceDefinition | undefined)?.metadata ?? {};
   const metadata = {
     name,
-    annotations: { [HOSTED]: 'true', ...pick(given, [CHECKED_RELEASE, SERVICE, DEAD_LETTER_RETENTION]) },
+    resourceVersion,
+    annotations: {
+      [HOSTED]: 'true',
+      ...pick(given ?? {}, [CHECKED_RELEASE, SERVICE, DEAD_LETTER_RETENTION]),
+    },
   };
   return { apiVersion, kind, metadata, spec: { group, names, scope, versions } };
 }

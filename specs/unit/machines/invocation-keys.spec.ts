@@ -193,7 +193,7 @@ test('an inline askActor continues although its text has changed with Troupe, un
 
 test('a spawned child continues with other inline logic only after an upgrade', async () => {
   const spawning = (all: unknown[], upgrades?: unknown) =>
-    release({ entry: all.map((logic: any) => spawnChild(logic)) }, { upgrades });
+    release({ entry: all.map((logic: any) => spawnChild(logic)) }, { actors: {}, upgrades });
   const { deploy, charges } = await startPayment(spawning([charge]));
   await deploy(spawning([other, charge]));
   const [from, to] = [1, 0].map((place) => `xstate.spawn.${place}.(machine).charging`);
