@@ -6,6 +6,7 @@ import { idOfKey } from '../../messaging/identity.ts';
 import { type Consumers, jetStreamOf } from '../../messaging/jetstream.ts';
 import { exponential, retry } from '../../messaging/retry.ts';
 import { isUnanswered } from '../../messaging/start-up.ts';
+import { subjectsOf } from '../../messaging/subjects.ts';
 import { definitionKind } from '../../schemas/custom/definition.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { groupOf } from '../../schemas/kind.ts';
@@ -30,7 +31,7 @@ import {
   type OpenBuckets,
   openBuckets,
 } from '../resources/index.ts';
-import { WAKE } from '../runtime/index.ts';
+import { hasHost, WAKE } from '../runtime/index.ts';
 import { serveRepublishing, withSubscriptionsIn } from './hosting/pod-streams.ts';
 import { connectService, type ServiceOptions } from './hosting/service-connection.ts';
 import { withPacedLeases, withSharedLeases } from './hosting/shared-leases.ts';
@@ -143,8 +144,13 @@ async function checkKinds(
   source: Parameters<typeof checkRelease>[1],
   consumers: () => Consumers,
 ): Promise<KubeObject[]> {
+  const plurals = replica.definitions.map(({ kind }) => kind.plural);
+  const areHosted = await Promise.all(
+    plurals.map((one) => hasHost(source.world.bus, subjectsOf(source.cluster), one)),
+  );
+  const unhosted = plurals.filter((_, at) => !areHosted[at]);
   const crds: KubeObject[] = [];
-  for (const one of replica.definitions) crds.push(await checkRelease(one, source, replica));
+  for (const one of replica.definitions) crds.push(await checkRelease(one, source, { ...replica, unhosted }));
   const subscribers = replica.definitions.filter(({ subscribes }) => subscribes);
   await allFinished(subscribers.map((one) => checkSubscriptions(consumers(), source, one)));
   return crds;

@@ -8,13 +8,14 @@ import { exponential, retry } from '../../messaging/retry.ts';
 import { isUnanswered } from '../../messaging/start-up.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { definitionKind, HOSTED } from '../../schemas/custom/definition.ts';
+import { latestFirst, releasesOf } from '../../schemas/custom/releases.ts';
 import { UPGRADE_PROGRESS } from '../../schemas/custom/upgrade.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { sameJson } from '../../schemas/json.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { type DurableKind, type Host, type HostOptions, KERNEL_LIMITS } from '../resources/index.ts';
 import { Router, type View } from '../runtime/index.ts';
-import { answerPingsOf } from './kind-lifecycle.ts';
+import { allFinished, answerPingsOf } from './kind-lifecycle.ts';
 
 interface Publisher extends Pick<HostOptions, 'world' | 'cluster'>, Partial<Pick<Host, 'mail'>> {
   readonly view: View;
@@ -66,10 +67,15 @@ export function publishChecked(
 }
 
 /** `basis` has all that a check depends on. The progress of an upgrade changes too often to be a part of it. */
-function storedDefinition(view: View, name: string): { basis: unknown; resourceVersion: string } {
+function storedDefinition(view: View, name: string) {
   const entry = view.get(keyOf({ plural: definitionKind.plural, namespace: '', name }));
   const { [UPGRADE_PROGRESS]: _progress, ...basis } = entry?.record.object.metadata.annotations ?? {};
-  return { basis, resourceVersion: entry ? String(entry.revision) : ABSENT };
+  return { object: entry?.record.object, basis, resourceVersion: entry ? String(entry.revision) : ABSENT };
+}
+
+function replacesRelease(crd: KubeObject, stored: KubeObject | undefined): boolean {
+  const latestOf = (one: KubeObject) => latestFirst(releasesOf(one))[0]?.id;
+  return stored !== undefined && latestOf(stored) !== latestOf(crd);
 }
 
 async function publishAll(
@@ -77,15 +83,22 @@ async function publishAll(
   read: ReadonlyMap<string, unknown>,
   publisher: Publisher,
 ): Promise<() => void> {
+  const { world, view } = publisher;
+  const publishOne = async (crd: KubeObject) => {
+    const { basis, resourceVersion } = storedDefinition(view, crd.metadata.name);
+    if (!sameJson(basis, read.get(crd.metadata.name))) throw new Overtaken();
+    await publish({ ...crd, metadata: { ...crd.metadata, resourceVersion } }, publisher);
+  };
+  const replacing = crds.filter((crd) =>
+    replacesRelease(crd, storedDefinition(view, crd.metadata.name).object),
+  );
+  replacing.sort((left, right) => (left.metadata.name < right.metadata.name ? -1 : 1));
   const inTurn = async () => {
     // Other replicas must be able to ping this one before they can read its release.
-    await publisher.world.bus.flush();
+    await world.bus.flush();
     // In one order, so that two releases cannot each win some of the kinds.
-    for (const crd of [...crds].sort((left, right) => (left.metadata.name < right.metadata.name ? -1 : 1))) {
-      const { basis, resourceVersion } = storedDefinition(publisher.view, crd.metadata.name);
-      if (!sameJson(basis, read.get(crd.metadata.name))) throw new Overtaken();
-      await publish({ ...crd, metadata: { ...crd.metadata, resourceVersion } }, publisher);
-    }
+    for (const crd of replacing) await publishOne(crd);
+    await allFinished(crds.filter((crd) => !replacing.includes(crd)).map(publishOne));
   };
   const published = Promise.resolve().then(inTurn);
   // A check that gets an answer can then also read the release that has answered.

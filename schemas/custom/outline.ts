@@ -15,7 +15,7 @@ export interface Activity {
   readonly src: string;
   /** The path of its state. Undefined if unknown, as are the other fields. */
   readonly state?: string;
-  /** Hashes of the source text of its logic and of its `input`. A bundler changes them, so only a match is evidence. */
+  /** Hashes of the source text of its logic and of its `input`. A bundler can change them. */
   readonly code?: string;
   readonly done?: Reaction;
   readonly error?: Reaction;

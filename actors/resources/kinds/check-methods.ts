@@ -21,6 +21,8 @@ export const BATCH = 1_000;
 export type CheckHost = Pick<VerbHost, 'world' | 'cluster' | 'view' | 'bucket'>;
 
 export interface StartingReplica {
+  /** The plurals of its kinds that have no running replica. */
+  readonly unhosted?: readonly string[];
   /** All its kinds, including the checked one. */
   readonly definitions: readonly ActorDefinition[];
   readonly hotReload?: boolean | undefined;

@@ -60,8 +60,7 @@ export async function checkRelease(
   const releases = releasesOf(stored);
   const { checked: last, started } = releases;
   await checkUpgrades(definition, releases, host);
-  const isRunning =
-    last !== undefined && (await hasHost(host.world.bus, subjectsOf(host.cluster), definition.kind.plural));
+  const isRunning = !replica?.unhosted?.includes(definition.kind.plural);
   const own = publishedRelease(definition, releases, host.world.clock.now(), isRunning);
   const isChecked = last?.digest === own.digest && started.every(({ version }) => version <= own.version);
   const isHosted = stored?.metadata.annotations?.[HOSTED];

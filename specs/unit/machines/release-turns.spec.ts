@@ -18,7 +18,7 @@ const NAME = 'wallets.actors.troupe.dev';
 
 /** The first release has run, and has stopped. */
 async function start() {
-  const { world, run, api, service } = await startKinds(first());
+  const { world, run, api, service } = await startKinds(first(), kindOf('Bank', {}));
   await run(service.stop());
   /** Resolves to how each start has ended. */
   const race = (...replicas: [kinds: unknown[], freeze?: Freeze][]) =>
@@ -42,8 +42,8 @@ describe.each<[string, () => unknown[], () => unknown[]]>([
   ['a new kind with other upgrades', () => [kindOf('Card', {}, 'a')], () => [kindOf('Card', {}, 'b')]],
   [
     'two kinds in opposite orders',
-    () => [kindOf('Card', {}, 'a'), wallet({ cents: 0 }, 'a')],
-    () => [wallet({ cents: 0 }, 'b'), kindOf('Card', {}, 'b')],
+    () => [kindOf('Bank', {}, 'a'), wallet({ cents: 0 }, 'a')],
+    () => [wallet({ cents: 0 }, 'b'), kindOf('Bank', {}, 'b')],
   ],
 ])('of two releases with %s', (_, one, other) => {
   test('one starts', async () => {
