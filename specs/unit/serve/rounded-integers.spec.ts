@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net';
 import express from 'express';
 import { defineHandlers, idOf, serve, toNodeListener } from 'troupe/actors';
 import { sagaBank } from '../../support/saga-bank.ts';
+import { unchecked } from '../../support/unchecked-inputs.ts';
 
 /** The second is the maximum of int64, which a manifest may have. */
 const ROUNDED = ['1234567890123456781', '9223372036854775807'];
@@ -12,6 +13,7 @@ const ROUNDED = ['1234567890123456781', '9223372036854775807'];
 const Account = defineHandlers({
   kind: 'Account',
   state: {},
+  inputs: unchecked('credit'),
   mutations: { credit: (_scope, _input: unknown) => {} },
   subscribes: [
     {

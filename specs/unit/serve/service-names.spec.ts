@@ -13,14 +13,15 @@ const userOf = (answer: string, options: object = {}): any =>
 function sharedStore() {
   const { world, client, run } = meteredService();
   let started = 0;
-  const start = (service: string | undefined, kind: any) => {
+  const begin = (service: string | undefined, kind: any) => {
     const name = `r${++started}`;
     const options = { world: world(name), cluster: 'dev', name, credential: undefined };
-    return run(Replica.start({ ...options, service, definitions: [kind], limits: { shards: 4 } }));
+    return Replica.start({ ...options, service, definitions: [kind], limits: { shards: 4 } });
   };
+  const start = (service: string | undefined, kind: any) => run(begin(service, kind));
   const answers = async (kind: any) =>
     new Set(await run(Promise.all([...'abcdefgh'].map((id) => kind.of(client, id).who()))));
-  return { start, answers, run };
+  return { begin, start, answers, run };
 }
 
 test('a second service with the same kind is refused, also while the first is down', async () => {
@@ -33,6 +34,15 @@ test('a second service with the same kind is refused, also while the first is do
   expect(await answers(userOf(''))).toEqual(new Set(['billing']));
   await run(billing.stop());
   await expect(start('forum', userOf('forum', { state: { posts: 0 } }))).rejects.toThrow('belongs to');
+});
+
+test('of two services that start together, one runs', async () => {
+  const { begin, answers, run } = sharedStore();
+  const names = ['billing', 'forum'];
+  const results = await run(Promise.allSettled(names.map((name) => begin(name, userOf(name)))));
+  const running = names.filter((_, at) => results[at]!.status === 'fulfilled');
+  expect(running).toHaveLength(1);
+  expect(await answers(userOf(''))).toEqual(new Set(running));
 });
 
 test('a new release starts, and so does a service whose kind has another group', async () => {
