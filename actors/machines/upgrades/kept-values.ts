@@ -8,6 +8,7 @@ import { sha256 } from '../../../messaging/system/digest.ts';
 import { orElse } from '../../../schemas/errors.ts';
 import { isPlainObject, sameJson, stableText } from '../../../schemas/json.ts';
 import type { ActorRecord, KeptValue, RecordUpgrade } from '../../runtime/index.ts';
+import { handlersContextOf } from '../record/stored-call.ts';
 import { outboxOf, withFields, withOutbox } from '../record/stored-machine.ts';
 import { checkPlaceholders, isIdentity } from './printed-upgrades.ts';
 
@@ -19,7 +20,7 @@ const CHILDREN = '$troupe.children';
 const wrapped = new WeakMap<RecordUpgrade, RecordUpgrade>();
 
 /** Wraps the entry of a user's `upgrades` that has this index. Errors: `INVALID`. */
-export function keepingValues(upgrade: RecordUpgrade, index: number): RecordUpgrade {
+export function keepingValues(upgrade: RecordUpgrade, index: number, isHandlers = false): RecordUpgrade {
   const { name, up, down } = upgrade;
   checkPlaceholders(upgrade, `upgrades[${index}]`);
   const wrapper: RecordUpgrade = {
@@ -29,7 +30,8 @@ export function keepingValues(upgrade: RecordUpgrade, index: number): RecordUpgr
       if (!kept) return up(older);
       const newer = up(withKept(older, index, []));
       const own = kept.filter(({ by = name }) => by === name);
-      return withContexts(newer, own.reduce(withValue, contextsOf(newer)));
+      const restored = withContexts(newer, own.reduce(withValue, contextsOf(newer)));
+      return isHandlers ? withKnownFields(restored, own, true) : restored;
     },
     down(newer) {
       // The functions may modify their argument.
@@ -38,7 +40,7 @@ export function keepingValues(upgrade: RecordUpgrade, index: number): RecordUpgr
       // The next load reports an `up` that throws.
       const derived = orElse(context, () => contextsOf(up(copyOf(older))));
       const lost = lostValues(context, derived, []).map((value) => ({ ...value, by: name }));
-      return withKept(older, index, lost);
+      return withKept(isHandlers ? withKnownFields(older, lost, false) : older, index, lost);
     },
   };
   wrapped.set(wrapper, upgrade);
@@ -48,6 +50,20 @@ export function keepingValues(upgrade: RecordUpgrade, index: number): RecordUpgr
 /** True if the user's entry behind this result of {@link keepingValues} leaves every record as it is. */
 export function changesNothing(upgrade: RecordUpgrade): boolean {
   return isIdentity(wrapped.get(upgrade) ?? upgrade);
+}
+
+/**
+ * The state of handlers lists the fields that it has had, so that a deleted one stays deleted. A field that only `down`
+ * has dropped leaves that list, and gets its initial value if it returns without this entry.
+ */
+function withKnownFields(record: ActorRecord, kept: readonly KeptValue[], areKnown: boolean): ActorRecord {
+  const context = handlersContextOf(record);
+  const dropped = kept.flatMap(({ path: [first, name, ...inner], replaces }) =>
+    first === 'state' && name !== undefined && inner.length === 0 && replaces === undefined ? name : [],
+  );
+  if (!context.fields || dropped.length === 0) return record;
+  const others = context.fields.filter((name) => !dropped.includes(name));
+  return withFields(record, { context: { ...context, fields: areKnown ? [...others, ...dropped] : others } });
 }
 
 function contextsOf({ actor: { context, machine } }: ActorRecord): Fields {

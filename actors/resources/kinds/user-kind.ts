@@ -115,7 +115,7 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
     watches,
     admission: userAdmission(options.admission),
     subresources: userSubresources(options.subresources, refuse),
-    upgrades: upgrades?.map(keepingValues),
+    upgrades: upgrades?.map((upgrade, at) => keepingValues(upgrade, at, !!handlers)),
     limits: limits && Object.fromEntries(Object.entries(limits).filter(([, value]) => value !== undefined)),
     crd,
     isHosted: true,

@@ -153,3 +153,17 @@ test('the values that an undone entry has kept do not return through another one
   expect(entry('tip').up(older).actor.context.state).toEqual({ tip: 5 });
   expect(entry('other').up(older).actor.context.state).toEqual({ tip: 0 });
 });
+
+test('a field that `down` has dropped does not count as deleted by the actor', () => {
+  const entry = upgradeState({
+    name: 'tip',
+    up: ({ sum }) => ({ total: sum }),
+    down: ({ total }) => ({ sum: total }),
+  });
+  const context = { state: { total: 1, tip: 5 }, fields: ['total', 'coupon', 'tip'] };
+  const record: any = { object: {}, actor: { context } };
+  const { up, down } = keepingValues(entry, 0, true);
+  expect(down(record).actor.context.fields).toEqual(['total', 'coupon']);
+  expect(up(down(record)).actor.context).toEqual(context);
+  expect(keepingValues(entry, 0).down(record).actor.context.fields).toEqual(context.fields);
+});
