@@ -54,6 +54,8 @@ export class Connection implements Watched {
   private record: PodRecord | undefined;
   private session: Session | undefined;
   private turns: Turns | undefined;
+  /** In the chunk that is being read. */
+  private operations = 0;
   /** The sockets that wait for the pod's next turn. */
   private readonly deferred = new Set<Socket>();
   /** The pings that went to the server, from the pod or the proxy, and its answers. */
@@ -157,6 +159,7 @@ export class Connection implements Watched {
   }
 
   private visitPod(operation: Operation): boolean | Buffer {
+    this.operations += 1;
     if (!this.session) {
       const options = operation.name === 'CONNECT' ? optionsOf(operation.line()) : {};
       const { record, turns, grant, line } = this.gate.logIn(options);
@@ -177,6 +180,7 @@ export class Connection implements Watched {
   }
 
   private visitServer(operation: Operation): boolean | Buffer {
+    this.operations += 1;
     this.session?.fromServer(operation);
     switch (operation.name) {
       case 'INFO':
@@ -197,10 +201,10 @@ export class Connection implements Watched {
 
   /** A chunk that has to wait goes back to its socket, which then reports its end only after that chunk. */
   private readInTurn(socket: Socket, scanner: Scanner, chunk: Buffer): void {
-    if (!this.turns || this.turns.take(chunk.length)) return void this.read(scanner, chunk);
+    if (!this.turns || this.turns.allows(chunk.length)) return void this.read(scanner, chunk);
     this.deferred.add(socket);
     socket.pause().unshift(chunk);
-    this.turns.wait(chunk.length, () => {
+    this.turns.wait(() => {
       this.deferred.delete(socket);
       this.regulate();
     });
@@ -224,6 +228,8 @@ export class Connection implements Watched {
     }
     pod.uncork();
     server.uncork();
+    this.turns?.spend(chunk.length, this.operations);
+    this.operations = 0;
     if (failure === undefined) this.regulate();
     else this.end({ by: 'node', reason: failure });
     // It would keep its unread refusals while it lingers.

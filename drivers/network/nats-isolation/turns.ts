@@ -1,8 +1,10 @@
 // Shares the proxy's time between pods. In each round of the event loop, all of a pod's connections share one turn.
 import type { Clock } from '../../../messaging/ports.ts';
 
-/** A few milliseconds of the smallest messages. The chunk that exceeds it is still read whole. */
-const TURN_BYTES = 128 * 1_024;
+/** About a millisecond of work. The chunk that exceeds it is still read whole. */
+const TURN_BYTES = 2 ** 20;
+/** Checking an operation takes as long as passing this much of a payload on. */
+const OPERATION_BYTES = 640;
 /** A smaller chunk never waits, so that a pod's requests do not queue behind its own bulk traffic. */
 const SMALL_BYTES = 512;
 
@@ -11,23 +13,26 @@ export class Turns {
   private spentBytes = 0;
   private isNextDue = false;
   /** The sockets that have a chunk for a later turn, in order. */
-  private readonly waiting: { readonly bytes: number; readonly resume: () => void }[] = [];
+  private readonly waiting: (() => void)[] = [];
 
   constructor(clock: Clock) {
     this.clock = clock;
   }
 
-  /** Whether a chunk may be read now. If so, it counts for this turn. */
-  take(bytes: number): boolean {
-    if (this.spentBytes >= TURN_BYTES && bytes > SMALL_BYTES) return false;
-    this.spentBytes += bytes;
-    if (this.spentBytes >= TURN_BYTES) this.scheduleNext();
-    return true;
+  /** Whether a chunk may be read in this turn. */
+  allows(bytes: number): boolean {
+    return this.spentBytes < TURN_BYTES || bytes <= SMALL_BYTES;
   }
 
-  /** Calls `resume` when a turn has room for the chunk that `take` has refused. */
-  wait(bytes: number, resume: () => void): void {
-    this.waiting.push({ bytes, resume });
+  /** Counts a chunk that has been read. */
+  spend(bytes: number, operations: number): void {
+    this.spentBytes += bytes + operations * OPERATION_BYTES;
+    if (this.spentBytes >= TURN_BYTES) this.scheduleNext();
+  }
+
+  /** For a chunk that this turn does not allow. Each later turn starts with one `resume`. */
+  wait(resume: () => void): void {
+    this.waiting.push(resume);
   }
 
   private scheduleNext(): void {
@@ -39,11 +44,7 @@ export class Turns {
   private next(): void {
     this.isNextDue = false;
     this.spentBytes = 0;
-    for (let room = TURN_BYTES; room > 0 && this.waiting.length > 0; ) {
-      const { bytes, resume } = this.waiting.shift()!;
-      room -= bytes;
-      resume();
-    }
+    this.waiting.shift()?.();
     if (this.waiting.length > 0) this.scheduleNext();
   }
 }

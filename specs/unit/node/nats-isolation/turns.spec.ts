@@ -5,7 +5,7 @@ import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { memoryProxy } from '../../../support/memory-nats-proxy.ts';
 
 /** Two of these fill a turn. */
-const publish = (letter: string) => `PUB a 65536\r\n${letter.repeat(65_536)}\r\n`;
+const publish = (letter: string) => `PUB a 1\r\n${letter}\r\n`.repeat(1_000);
 
 test("a pod's connections share its turn in order, while other pods and its small requests pass", async () => {
   const { clock, connect } = memoryProxy();
@@ -38,7 +38,7 @@ test.each(['pod', 'server'] as const)(
     const [first, second] = [await connect(), await connect()];
     first.pod.send(publish('a').repeat(2));
     const [from, to] = side === 'pod' ? [second.pod, second.server] : [second.server, second.pod];
-    const text = side === 'pod' ? publish('b') : publish('b').replace('PUB a', 'MSG a 1');
+    const text = side === 'pod' ? publish('b') : publish('b').replaceAll('PUB a', 'MSG a 1');
     from.send(text);
     from.send(null);
     await nextRound();
@@ -50,16 +50,28 @@ test.each(['pod', 'server'] as const)(
   },
 );
 
-test('a turn resumes only the sockets that it has room for, and the rest follow without new data', () => {
+test('a turn counts bytes and operations, and the waiting sockets follow one by one without new data', () => {
   const due: (() => void)[] = [];
   const clock = Object.assign(new ManualClock(), { after: (_: number, run: () => void) => due.push(run) });
   const turns = new Turns(clock as any);
-  expect([turns.take(131_071), due.length]).toEqual([true, 0]);
-  expect([turns.take(1), turns.take(513), turns.take(512), due.length]).toEqual([true, false, true, 1]);
+  turns.spend(2 ** 20 - 641, 1);
+  expect([turns.allows(513), due.length]).toEqual([true, 0]);
+  turns.spend(1, 0);
+  expect(due).toHaveLength(1);
+  turns.spend(0, 0);
+  expect([turns.allows(513), turns.allows(512), due.length]).toEqual([false, true, 1]);
   const resumed: number[] = [];
-  for (const index of [0, 1, 2]) turns.wait(65_536, () => resumed.push(index));
+  for (const index of [0, 1]) turns.wait(() => resumed.push(index));
   due.shift()!();
-  expect(resumed).toEqual([0, 1]);
+  expect(resumed).toEqual([0]);
   due.shift()!();
-  expect([resumed, due.length, turns.take(1_000)]).toEqual([[0, 1, 2], 0, true]);
+  expect([resumed, due.length, turns.allows(513)]).toEqual([[0, 1], 0, true]);
+});
+
+test("a server's messages count for the pod's turn, each of them once", async () => {
+  const { connect } = memoryProxy();
+  const { pod, server } = await connect();
+  for (let count = 0; count < 20; count += 1) server.send('MSG a 1 0\r\n\r\n'.repeat(100));
+  await nextRound();
+  expect(pod.text.match(/MSG/g)).toHaveLength(1_700);
 });
