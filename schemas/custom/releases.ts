@@ -15,7 +15,7 @@ const FORMAT_MARK = 'format-5';
 export const QUERY_HASH = '6eb105e4';
 
 export interface StartedRelease {
-  /** Unlike the digest, it also covers the handlers and the names of `upgrades`. Replicas announce it in their heartbeats. */
+  /** Unlike the digest, it covers the handlers and the names of `upgrades`. Replicas announce it in heartbeats. */
   readonly id: string;
   /** The digest that its records have. */
   readonly digest: string;

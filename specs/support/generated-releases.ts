@@ -1,6 +1,15 @@
 // Generates two releases of a service from a seed. An Account charges for each `pay`, and defers the others meanwhile.
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
-import { actorOf, defer, defineKind, defineLog, invocationOf, renameStates, withRetry } from '../../index.ts';
+import {
+  actorOf,
+  defer,
+  defineKind,
+  defineLog,
+  invocationOf,
+  renameInvokes,
+  renameStates,
+  withRetry,
+} from '../../index.ts';
 import type { Clock, Random } from '../../messaging/ports.ts';
 
 const CHOICES = {
@@ -19,6 +28,8 @@ export type Shape = { [Name in keyof typeof CHOICES]: (typeof CHOICES)[Name][num
   isRenamed?: boolean;
   hasBonus?: boolean;
   hasReview?: boolean;
+  /** The shape of the release before. */
+  former?: Shape;
 };
 
 export const pick = <T>(random: Random, values: readonly T[]): T =>
@@ -30,7 +41,12 @@ export function generateShapes(random: Random): [Shape, Shape] {
   const first = Object.fromEntries(
     names.map((name) => [name, pick<unknown>(random, CHOICES[name])]),
   ) as Shape;
-  const second: any = { ...first, isRenamed: random.next() < 0.4, hasBonus: random.next() < 0.7 };
+  const second: any = {
+    ...first,
+    former: first,
+    isRenamed: random.next() < 0.4,
+    hasBonus: random.next() < 0.7,
+  };
   second.hasReview = second.hasBonus && random.next() < 0.5;
   for (let edits = pick(random, [1, 2, 3, 4]); edits > 0; edits -= 1) {
     const name = pick(random, names.slice(0, -1));
@@ -40,6 +56,30 @@ export function generateShapes(random: Random): [Shape, Shape] {
     );
   }
   return [first, second];
+}
+
+/** True if the charge has neither its former ID nor its former definition, so that an upgrade must rename it. */
+export function isChargeRenamed({ former, invokeId, logic }: Shape): boolean {
+  if (!former) return false;
+  return invokeId && former.invokeId ? invokeId !== former.invokeId : logic !== former.logic;
+}
+
+/** The entries of `upgrades` that say which invokes of `shape` continue the former ones. They follow `renameStates`. */
+function invokeRenamings(shape: Shape) {
+  const { former, isInChild, isRenamed } = shape;
+  if (!former) return [];
+  const state = isInChild ? 'working' : isRenamed ? 'billing' : 'charging';
+  const idAt = (one: Shape, isSecond: boolean) =>
+    `${Number(isSecond)}.${one.machineId ?? '(machine)'}.${state}${one.isInvokeInParent ? '' : '.inner'}`;
+  const chargeOf = (one: Shape) => one.invokeId ?? idAt(one, one.other === 'before');
+  const otherOf = (one: Shape) => idAt(one, one.other === 'after');
+  const isOtherRenamed =
+    former.isOtherInline !== shape.isOtherInline && ![former.other, shape.other].includes('none');
+  const ids = {
+    ...(isChargeRenamed(shape) && { [chargeOf(former)]: chargeOf(shape) }),
+    ...(isOtherRenamed && { [otherOf(former)]: otherOf(shape) }),
+  };
+  return Object.keys(ids).length > 0 ? [renameInvokes(ids, isInChild ? { actor: 'child' } : {})] : [];
 }
 
 /** `onWork` gets each start of outside work. */
@@ -114,7 +154,7 @@ export function kindsOf(shape: Shape, clock: Clock, onWork: (work: string, key: 
     log,
     machine: createMachine(config as any, { actors: shape.isInChild ? { child } : actors }),
     subscribes: [{ stream: 'EVENTS', actor: ({ tokens }) => tokens[1] }],
-    upgrades: shape.isRenamed ? [renameStates(renaming)] : undefined,
+    upgrades: [...(shape.isRenamed ? [renameStates(renaming)] : []), ...invokeRenamings(shape)],
   });
   const forward = sendTo(
     ({ event }: any) => actorOf(Account as any, event.to),

@@ -1,8 +1,8 @@
 // Finds the invoke or timer of this release that continues each one of another release, within one machine. Pure.
 //
-// An upgrade pairs two, or one of the keys in `pairing.ts` does. Other work is lost or new. If new work may be lost work
-// in another form, and could repeat it, the match throws `UpgradeNeeded` with the upgrades that decide it. It compares
-// whole machines, because the work of a state that the actor has left can move into one that is active.
+// An upgrade pairs two, or one of the keys in `pairing.ts` does. Other work is lost or new. If new work may be lost
+// work in another form, and could repeat it, the match throws `UpgradeNeeded` with the upgrades that decide it. It
+// compares whole machines, because the work of a state that the actor has left can move into one that is active.
 
 import type { AnyStateNode } from 'xstate';
 import type { Activity, MachineOutline } from '../../../schemas/custom/outline.ts';
@@ -68,7 +68,7 @@ export interface Leftovers {
   readonly stopped?: readonly Former[];
 }
 
-/** Returns the pairs of the active states. Former work that was not active counts as finished. Throws `UpgradeNeeded`. */
+/** Returns the pairs of the active states. Work that was not active counts as finished. Throws `UpgradeNeeded`. */
 export function match(
   noun: Noun,
   all: readonly Former[],

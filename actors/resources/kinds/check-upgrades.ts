@@ -34,7 +34,7 @@ export async function checkUpgrades(
 
 const quoted = (name: string): string => JSON.stringify(name);
 
-/** True if the entry is rolled back, its release is replaced or stopped, and no record is left that it has converted. */
+/** True if the entry is rolled back, its release is replaced or stopped, and no record is still converted by it. */
 async function isUndone(
   { isRolledBack, isLatest, version }: Divergence,
   { kind }: DurableKind,

@@ -1,7 +1,9 @@
 // The audit's machine. It has a state for each place of work, in which it defers further work.
+
 import { assign, createMachine, enqueueActions, fromPromise } from 'xstate';
 import { z } from 'zod';
 import * as library from '../../../library/actors/index.ts';
+import { isChargeRenamed, type Shape } from '../generated-releases.ts';
 import { askerOf, askInputOf } from './asker.ts';
 import { type Answer, answerOf, replyTo } from './journal.ts';
 import { kindOf, type Work } from './plan.ts';
@@ -161,13 +163,21 @@ export function jobOf(program: Program) {
     down: onContext(down),
   }));
   const renaming = { up: { charging: 'billing' }, down: { billing: 'charging' } };
+  const chargeOf = ({ invokeId, machineId = '(machine)' }: Shape) =>
+    invokeId ?? `0.${machineId}.${invocation}`;
   const options = {
     ...common,
     machine: createMachine(config as any, {
       actors,
       delays: { workMs: ({ context }: any) => context.work.ms },
     }),
-    upgrades: [...common.upgrades, ...(shape.isRenamed ? [troupe.renameStates(renaming)] : [])],
+    upgrades: [
+      ...common.upgrades,
+      ...(shape.isRenamed ? [troupe.renameStates(renaming)] : []),
+      ...(isChargeRenamed(shape)
+        ? [troupe.renameInvokes({ [chargeOf(shape.former!)]: chargeOf(shape) })]
+        : []),
+    ],
     events: program.has('schemas')
       ? z.looseObject({ type: z.string(), input: WORK_SCHEMA.optional() })
       : undefined,
