@@ -88,7 +88,7 @@ export class ActorRef<
   /** Resolves after the commit, to whether the current state handled the event. Errors: `NOT_FOUND`. */
   async send(event: Event, options?: EventOptions): Promise<boolean> {
     try {
-      checkSentOnce(event?.type, options?.requestId);
+      checkSentOnce(Object(event).type, options?.requestId);
       const { headers } = await this.#rawClient.ask('send', this.id, {
         body: event,
         options,

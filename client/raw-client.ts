@@ -5,6 +5,7 @@ import type { BatchForm } from '../messaging/batch-form.ts';
 import type { ActorId } from '../messaging/identity.ts';
 import type { Options } from '../messaging/verb-options.ts';
 import { eventJson } from '../schemas/custom/tagged-values.ts';
+import { hasCode } from '../schemas/errors.ts';
 import { patchTypeOf } from '../schemas/patch/apply-patch.ts';
 import { type ListBatches, type ListResult, type PageLimiter, readBatches, readList } from './listing.ts';
 import { type ApiRequest, type ApiResponse, callApi, clientBackoffMs, type Requester } from './request.ts';

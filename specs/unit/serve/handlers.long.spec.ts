@@ -1,14 +1,14 @@
 // `defineHandlers`: state and async functions as a kind.
 import { defineHandlers, serve } from 'troupe/actors';
 import { remoteActor } from 'troupe/browser';
+import { z } from 'zod';
 import { MemoryBucket } from '../../../messaging/memory/bucket.ts';
-import { unchecked } from '../../support/unchecked-inputs.ts';
 import { startKinds } from '../../support/user-kinds.ts';
 
 const Cart = defineHandlers({
   kind: 'Cart',
   state: { cents: 0, tags: new Set<string>(), extra: undefined as unknown },
-  inputs: unchecked('add', 'tag', 'fail', 'keep', 'text'),
+  inputs: { add: z.number() },
   handlers: {
     add: async ({ state }, cents: number) => (state.cents += cents),
     async tag({ state, id }, { name, at }: { name: string; at: Date }) {
