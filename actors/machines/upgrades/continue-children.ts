@@ -11,7 +11,7 @@ import type { Chart, Charts } from '../xstate/charts.ts';
 import { activeNodes, canContinue, invokeKey, isFinalState, UpgradeNeeded } from '../xstate/declarations.ts';
 import { isInvocation, isMachine } from '../xstate/internals.ts';
 import { ATTEMPT, type Invoke, isInline, isRetryMachine } from '../xstate/invoke-identity.ts';
-import { type Candidate, type Former, FormerMachine, RENAMED, stateOfInvoke } from './former-machine.ts';
+import { type Candidate, type Former, FormerMachine, stateOfInvoke } from './former-machine.ts';
 import { type Comparison, type ContinuedMachine, type Current, renaming } from './match.ts';
 import { matchInvokes, matchSpawn } from './match-invokes.ts';
 import { checkMovedBetween } from './moved-between.ts';
@@ -209,8 +209,9 @@ class Children {
     }
   }
 
-  /** Keeps the child of a removed invoke aside, so that a rollback continues it. */
-  private stop({ ref }: Former): void {
+  /** Keeps the child of a removed invoke aside, as its own release knew it, so that a rollback continues it. */
+  private stop({ ref, id, code }: Former): void {
+    this.actors[ref!] = { ...this.actors[ref!]!, id, code };
     for (const one of subtreeOf(this.actors, ref!)) {
       if (!this.isEdited) this.stopped[one] = this.actors[one]!;
       this.remove(one);
@@ -248,10 +249,8 @@ function subtreeOf(actors: Record<Ref, StoredChild>, ref: Ref): Ref[] {
   return [ref, ...childrenOf(actors, ref).flatMap((child) => subtreeOf(actors, child))];
 }
 
-function formerOf(ref: Ref, { id, src, code }: StoredChild, { former, nodes }: Comparison): Former {
-  const restored = former.matches.findLast(({ from }) => from === id);
-  const stated = code === RENAMED ? { to: restored?.to ?? id } : undefined;
-  return { ref, id, storedId: id, src, code, state: stateOfInvoke(id, nodes), stated };
+function formerOf(ref: Ref, { id, src, code }: StoredChild, { nodes }: Comparison): Former {
+  return { ref, id, storedId: id, src, code, state: stateOfInvoke(id, nodes) };
 }
 
 function isRetry({ status, value, context }: StoredChild): boolean {

@@ -45,17 +45,23 @@ export function locate(all: readonly Activity[], nodes: readonly AnyStateNode[])
 }
 
 /** Pairs the work that an upgrade or a key says is the same. */
-export function pairWork(noun: Noun, former: readonly Former[], current: readonly Current[]): Pairs {
+function pairWork(
+  noun: Noun,
+  former: readonly Former[],
+  current: readonly Current[],
+  mayPair: (from: Former, to: Current) => boolean,
+): Pairs {
   const pairs: Pairs = new Map();
   for (const from of former.filter(({ stated }) => stated)) {
     const named = current.filter((to) => to.id === from.stated!.to && !pairs.has(to));
     if (named.length > 0) pairs.set(named.find(isActive) ?? named[0]!, from);
   }
   const open = former.filter(({ stated }) => !stated);
-  const mayPair = (from: Former, to: Current) => !givenId(from) || !givenId(to) || from.id === to.id;
+  const isAllowed = (from: Former, to: Current) =>
+    mayPair(from, to) && (!givenId(from) || !givenId(to) || from.id === to.id);
   for (const key of KEYS[noun]) {
-    pairBy(key, open.filter(wasActive), current.filter(isActive), pairs, mayPair);
-    pairBy(key, open, current, pairs, mayPair);
+    pairBy(key, open.filter(wasActive), current.filter(isActive), pairs, isAllowed);
+    pairBy(key, open, current, pairs, isAllowed);
   }
   return pairs;
 }
@@ -78,35 +84,49 @@ export function match(
   const { isEdited, outline, nodes } = comparison;
   const list = noun === 'invoke' ? 'invokes' : 'timers';
   const current = locate(outline[list], nodes);
+  const isLeft = (one: Former) => isEdited && isInInactiveState(one, current);
   // An operator who moves an actor ends the work of the states that it leaves, unless the same invoke runs on.
-  const isLeft = ({ storedId }: Former) =>
-    isEdited &&
-    current.some(({ id }) => id === storedId) &&
-    !current.some(({ id, node }) => node && id === storedId);
   const former = all.filter((one) => !isLeft(one) || one.hasEnded === false);
-  const pairs = pairWork(noun, former, isEdited ? current.filter(isActive) : current);
-  const paired = new Set(pairs.values());
-  const lost = former.filter((one) => !paired.has(one) && !one.stated && !one.isEntered && !isLeft(one));
+  // On the way back from an upgrade that has stopped this work, no other work continues as it.
+  const isRestored = ({ id }: Current) =>
+    comparison.former.matches.some(({ to, isDown }) => isDown && to === id);
+  const possible = isEdited ? current.filter(isActive) : current;
+  const pairs = pairWork(noun, former, possible, (_, to) => !isRestored(to));
+  const lost = () => {
+    const paired = new Set(pairs.values());
+    return former.filter((one) => !paired.has(one) && !one.stated && !one.isEntered && !isLeft(one));
+  };
   // Without an outline, the work of the other states may always have been there.
   const gained = () =>
     current.filter((to) => !pairs.has(to) && (isActive(to) || comparison.former.outline?.[list]));
-  for (const from of [...lost]) {
-    const places = gained().filter((to) => keepsPlace(from, to));
-    const rivals = lost.filter((one) => places.some((to) => keepsPlace(one, to)));
-    if (places.length !== 1 || rivals.length !== 1) continue;
-    pairs.set(places[0]!, from);
-    lost.splice(lost.indexOf(from), 1);
-  }
-  for (const [to, from] of pairWork(noun, stopped, gained().filter(isActive))) pairs.set(to, from);
-  // The way back from an upgrade that has stopped this work, and has thereby called the other work new.
-  const isRestored = ({ id }: Current) =>
-    comparison.former.matches.some(({ to, isDown }) => isDown && to === id);
-  const added = gained().filter((to) => !isRestored(to));
-  for (const from of lost) checkLost(from, added, noun, comparison);
+  const added = () => gained().filter((to) => !isRestored(to));
+  for (const [to, from] of pairByPlace(lost(), added(), keepsPlace)) pairs.set(to, from);
+  const resumed = pairWork(noun, stopped, gained().filter(isActive), (from, to) => from.code === to.code);
+  for (const [to, from] of resumed) pairs.set(to, from);
+  for (const from of lost()) checkLost(from, added(), noun, comparison);
   for (const [to, from] of pairs) {
     const isStated = wasActive(from) ? from.stated : from.stated?.state !== undefined;
     if (!isStated && !from.isEntered) checkMove(from, to, noun, comparison);
     if (!isActive(to) || !(wasActive(from) || isStated)) pairs.delete(to);
+  }
+  return pairs;
+}
+
+function isInInactiveState({ storedId }: Former, current: readonly Current[]): boolean {
+  const same = current.filter(({ id }) => id === storedId);
+  return same.length > 0 && !same.some(isActive);
+}
+
+/** Pairs two only if neither has a rival. */
+function pairByPlace(
+  lost: readonly Former[],
+  added: readonly Current[],
+  keepsPlace: Leftovers['keepsPlace'],
+): Pairs {
+  const pairs: Pairs = new Map();
+  for (const from of lost) {
+    const [to, other] = added.filter((one) => keepsPlace(from, one));
+    if (to && !other && lost.filter((one) => keepsPlace(one, to)).length === 1) pairs.set(to, from);
   }
   return pairs;
 }

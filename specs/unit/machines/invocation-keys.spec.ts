@@ -173,6 +173,19 @@ describe.each<[string, object, object]>([
   });
 });
 
+test.each([
+  ['one ID', 'pay'],
+  ['no ID', undefined],
+])('three invokes with %s that replace each other keep their own keys through rollbacks', async (_, id) => {
+  const stop = renameInvokes({ [id ?? '0.(machine).charging']: 'stopped' });
+  const [first, second, third] = [charge, other, step('third')].map((src, at) =>
+    release({ invoke: { id, src } }, { upgrades: Array(at).fill(stop) }),
+  );
+  const { deploy } = await startPayment(first!);
+  for (const next of [second, third, second, first, second]) await deploy(next!);
+  expect(runs.map(({ key }) => runs.findIndex((one) => one.key === key))).toEqual([0, 1, 2, 1, 0, 1]);
+});
+
 test('other logic under the same ID gets its own input', async () => {
   const { deploy } = await startPayment(release({ invoke: pay('charge', { id: 'pay' }) }));
   await deploy(release({ invoke: { id: 'pay', src: 'other', input: { order: 1 } } }, { actors: { other } }));
