@@ -22,7 +22,6 @@ export {
   type Turn,
 } from './decisions/turn.ts';
 export type { CallObserver, ObservedEnd, ObservedStart } from './definition/call-observer.ts';
-export { DataSchema, Misfit, UNDECLARED } from './definition/data-schema.ts';
 export {
   asDurable,
   type ControllerDefinition,
@@ -60,6 +59,7 @@ export { finishedWorkName } from './invocations/work.ts';
 export { scheduledEvent, scheduleEvents } from './lifecycle/kernel-timers.ts';
 export { isOutdated, releaseDigest } from './lifecycle/release.ts';
 export { shapeText } from './lifecycle/shape-text.ts';
+export { machineSources, sourceDigest } from './lifecycle/source-digest.ts';
 export { upgradeStep } from './lifecycle/upgrade-record.ts';
 export { canUpgradeAll } from './lifecycle/upgrade-shape.ts';
 export { defineLog, type Log } from './log/define-log.ts';
@@ -125,6 +125,7 @@ export { releasesIn } from './releases/kind-releases.ts';
 export { followRollbacks, withMoves } from './releases/rollback.ts';
 export type { Rerouted, RerouteRequest } from './subscriptions/rerouting.ts';
 export { checkSubscriptions, isCatchingUp, startSubscriptions } from './subscriptions/subscriber.ts';
+export { DataSchema, Misfit, UNDECLARED } from './upgrades/data-schema.ts';
 export {
   DeclaredFields,
   type Field,
@@ -133,11 +134,11 @@ export {
   isMissing,
   MAX_PATH_BYTES,
   OPEN,
-  parentIn,
   typeOfValue,
   valueIn,
 } from './upgrades/declared-fields.ts';
-export { changesNothing, keepingValues } from './upgrades/kept-values.ts';
+export { withNestedFields } from './upgrades/initial-context.ts';
+export { keepingValues } from './upgrades/kept-values.ts';
 export { outlineOf } from './upgrades/outline.ts';
 export { unmatchedInvokes } from './upgrades/possible-states.ts';
 export { checkPlaceholders, PLACEHOLDER } from './upgrades/printed-upgrades.ts';

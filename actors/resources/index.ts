@@ -60,6 +60,7 @@ export { hostFamilies, serveHostMetrics } from './host-metrics.ts';
 export type { HostOptions } from './host-options.ts';
 export { isCollected } from './index-rules.ts';
 export { statechartOf } from './inspect/statechart.ts';
+export { checkDroppedKinds } from './kinds/check-kinds.ts';
 export { checkRelease } from './kinds/check-release.ts';
 export { defaultObjects } from './kinds/default-objects.ts';
 export { defineKind, type EffectsOf, type KindOptions } from './kinds/define-kind.ts';

@@ -24,6 +24,7 @@ import {
 } from '../machines/index.ts';
 import {
   type ActorDefinition,
+  checkDroppedKinds,
   checkRelease,
   type DurableKind,
   Host,
@@ -144,6 +145,7 @@ async function checkKinds(
   source: Parameters<typeof checkRelease>[1],
   consumers: () => Consumers,
 ): Promise<KubeObject[]> {
+  await checkDroppedKinds(replica, source);
   const plurals = replica.definitions.map(({ kind }) => kind.plural);
   const areHosted = await Promise.all(
     plurals.map((one) => hasHost(source.world.bus, subjectsOf(source.cluster), one)),

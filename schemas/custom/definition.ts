@@ -26,6 +26,8 @@ export const HOSTED = 'troupe.dev/hosted';
 export const CHECKED_RELEASE = 'troupe.dev/release';
 /** The annotation with the name of the service to which such a kind belongs. */
 export const SERVICE = 'troupe.dev/service';
+/** This annotation is equal for the kinds that one release has defined together. */
+export const KIND_SET = 'troupe.dev/kind-set';
 
 const names = struct(
   'CustomResourceDefinitionNames',

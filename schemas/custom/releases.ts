@@ -45,6 +45,11 @@ export interface PublishedFields {
   // COMPAT(0.11.0): its records do not list the nested fields that their actors have deleted.
   /** The nested fields of the first release that published any fields. */
   readonly firstNested: readonly string[];
+  // COMPAT(0.12.0): that release does not write these two fields, and drops them.
+  /** The source digests of the recent releases, in the order of their last starts. */
+  readonly sources?: readonly string[];
+  /** Only a record with `hasUndeclared` can have a field that `types` lacks. */
+  readonly isChecked?: boolean;
 }
 
 /** The release that started last. */

@@ -21,12 +21,12 @@ import type {
 import type { HandlersDefinition } from '../record/stored-call.ts';
 import type { State } from '../record/stored-machine.ts';
 import type { PresenceEvents } from '../record/stored-members.ts';
+import type { DataSchema } from '../upgrades/data-schema.ts';
 import type { DeclaredFields } from '../upgrades/declared-fields.ts';
 import type { Layout } from '../xstate/layout.ts';
 import type { MachineSteps } from '../xstate/protocol.ts';
 import type { CheckStep } from '../xstate/step.ts';
 import type { CallObserver } from './call-observer.ts';
-import type { DataSchema } from './data-schema.ts';
 import type { InvocationLimits } from './invocation-limits.ts';
 import type { DataUse } from './kind-functions.ts';
 import type { LifecycleOptions } from './lifecycle-options.ts';
@@ -132,6 +132,8 @@ export interface DurableDefinition extends CommonDefinition {
   readonly invocations: InvocationLimits;
   /** Identifies the release of a user's kind. An actor that another release stored is upgraded. */
   readonly release: () => string;
+  /** @internal Unlike `release`, this digest changes with the source text of any function of the kind. */
+  readonly source: () => string;
   /** @internal */
   readonly fields: () => DeclaredFields;
   /** @internal The `stateSchema` or `contextSchema` of a user's kind. */

@@ -103,10 +103,13 @@ function declarationsOf(machines: readonly ActiveMachine[]): string[] {
 /** The `release` field for a record that this definition stores. */
 export function releaseOf(record: ActorRecord, definition: DurableDefinition): ActorState['release'] {
   const declared = declaredIn(definition.stepper.charts, record.actor);
-  const deleted = definition.fields().deletedIn(record.actor);
+  const fields = definition.fields();
+  const deleted = fields.deletedIn(record.actor);
+  const hasUndeclared = fields.holdersIn(record.actor).some((one) => fields.undeclaredIn(one).length > 0);
   return {
     digest: definition.release(),
     ...(deleted && { deleted }),
+    ...(hasUndeclared && { hasUndeclared }),
     ...(declared.length > 0 && { declared }),
     ...(definition.upgrades && { state: record.actor.value }),
   };

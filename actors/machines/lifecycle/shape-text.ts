@@ -18,6 +18,7 @@ export function shapeText({ object, actor }: ActorRecord): string {
     const isEdited = EDITED in actor.deadlines;
     // An edited record is outdated for every release.
     if (!release || isEdited) return '{}';
+    const { hasUndeclared } = release;
     const isOrdinary = !machine?.stopped && !('renamings' in release) && hasOrdinaryChildren(actor);
     const own = {
       value,
@@ -31,10 +32,13 @@ export function shapeText({ object, actor }: ActorRecord): string {
       version,
       hasSpec: Object.keys((object as { spec?: object }).spec ?? {}).length > 0,
       hasDeferred: actor.deferred !== undefined,
+      hasUndeclared,
       hasFailure: actor.failedMachine && true,
       root: isOrdinary ? machineShape(actor, 0, own) : undefined,
     } satisfies Shape);
-    return text.length <= MAX_LENGTH ? text : JSON.stringify({ release: release.digest, version });
+    return text.length <= MAX_LENGTH
+      ? text
+      : JSON.stringify({ release: release.digest, version, hasUndeclared });
   } catch {
     return '{}';
   }

@@ -29,6 +29,8 @@ export interface HandlersDefinition {
   readonly internal: ReadonlySet<string>;
   /** @internal Runs the mutation that the event names. */
   mutate(run: MutationRun): MutationEnd;
+  /** @internal The options with the user's functions. */
+  readonly source: unknown;
   /** The state of a new actor in its stored form, without fields that are undefined. */
   readonly initial: Readonly<Record<string, unknown>>;
 }

@@ -11,7 +11,7 @@ import { orElse } from '../../../schemas/errors.ts';
 import type { Ref } from '../../runtime/index.ts';
 import { ROOT, type State } from '../record/stored-machine.ts';
 import type { Chart, Charts } from '../xstate/charts.ts';
-import { evaluate, UNKNOWN, UNKNOWN_TEXT } from '../xstate/context-probe.ts';
+import { contextFields, evaluate, UNKNOWN, UNKNOWN_TEXT } from '../xstate/context-probe.ts';
 import { isMachine } from '../xstate/internals.ts';
 
 export type Data = Readonly<Record<string, unknown>>;
@@ -42,6 +42,9 @@ const MAX_NESTED_KEYS = 64;
 /** For all paths together, since they are stored in an annotation. */
 export const MAX_PATH_BYTES = 16 * 1024;
 
+/** A context that copies its whole input gets this key. */
+const INPUT = Symbol('input');
+
 const TAGGED_TYPES: Readonly<Record<string, string>> = {
   Date: 'Date',
   Map: 'Map',
@@ -71,7 +74,7 @@ export function fieldAt(path: string): Field {
 }
 
 /** The object that has the field, or would have it. */
-export function parentIn(data: Data, { names }: Pick<Field, 'names'>): Data | undefined {
+function parentIn(data: Data, { names }: Pick<Field, 'names'>): Data | undefined {
   let parent = data;
   for (let at = 0; at < names.length - 1; at += 1) {
     const inner = Object.hasOwn(parent, names[at]!) ? parent[names[at]!] : undefined;
@@ -103,25 +106,37 @@ export class DeclaredFields {
   readonly nested: readonly Field[];
   /** The paths whose initial value is `undefined`, which a record omits. */
   readonly optional = new Set<string>();
+  /** The initial value of the kind's own data, as far as it does not depend on an input. */
+  readonly initial: Data;
+  /** For each machine, the names at the top. Undefined if a schema or the machine's input declares them. */
+  readonly owners = new Map<string, ReadonlySet<string> | undefined>();
   private readonly charts: Charts;
   private readonly isState: boolean;
-  private readonly owners = new Map<Chart, string>();
+  private readonly byChart = new Map<Chart, string>();
   private readonly hasObjects: boolean;
 
   /** With `isState`, the fields are those of `context.state`. */
-  constructor(charts: Charts, { isState, hasSpec }: { isState: boolean; hasSpec: boolean }) {
+  constructor(
+    charts: Charts,
+    { isState, hasSpec, hasSchema }: Record<'isState' | 'hasSpec' | 'hasSchema', boolean>,
+  ) {
     this.charts = charts;
     this.isState = isState;
-    this.owners.set(charts.root, '');
+    this.byChart.set(charts.root, '');
     // The name of an inline machine depends on its position, so it may be that of another machine in the next release.
-    for (const [{ sources }, owner] of isState ? [] : this.owners)
+    for (const [{ sources }, owner] of isState ? [] : this.byChart)
       for (const [name, logic] of sources)
-        if (isMachine(logic) && !name.startsWith('xstate.') && !this.owners.has(charts.of(logic)))
-          this.owners.set(charts.of(logic), `${owner}${name}/`);
-    const roots = [...this.owners].map(([{ machine }, owner]): [string, Data] => {
-      const data = this.dataOf(initialContext(machine));
+        if (isMachine(logic) && !name.startsWith('xstate.') && !this.byChart.has(charts.of(logic)))
+          this.byChart.set(charts.of(logic), `${owner}${name}/`);
+    const roots = [...this.byChart].map(([{ machine }, owner]): [string, Data] => {
+      const context = initialContext(machine);
+      const data = this.dataOf(context ?? {});
+      const names = [...Object.keys(data), ...((!isState && contextFields(machine)) || [])];
+      const isKnown = context && !(INPUT in context) && !(hasSchema && owner === '');
+      this.owners.set(owner, isKnown ? new Set(names) : undefined);
       return [owner, hasSpec && owner === '' ? without(data, 'object') : data];
     });
+    this.initial = roots[0]![1];
     this.types = this.describe(roots);
     this.nested = Object.keys(this.types)
       .map(fieldAt)
@@ -138,7 +153,7 @@ export class DeclaredFields {
   }
 
   ownerOf(chart: Chart): string | undefined {
-    return this.owners.get(chart);
+    return this.byChart.get(chart);
   }
 
   holdersIn({ context, machine }: State): Holder[] {
@@ -152,6 +167,14 @@ export class DeclaredFields {
         holders.push({ ref: Number(key), owner, data: child.context as Data, cleared: child.unset ?? [] });
     }
     return holders;
+  }
+
+  undeclaredIn({ owner, data }: Holder): Field[] {
+    const declared = this.owners.get(owner);
+    const names = declared ? Object.keys(data).filter((name) => !declared.has(name)) : [];
+    return names.flatMap((name) =>
+      data[name] === undefined ? [] : { path: owner + name, owner, names: [name] },
+    );
   }
 
   /** The nested fields that an actor has deleted. Undefined if no field can have any. */
@@ -194,14 +217,14 @@ function hasFields(value: unknown): boolean {
 }
 
 /** An empty input shows the types of defaults, as in `input.cents ?? 0`. */
-function initialContext(machine: AnyStateMachine): Data {
+function initialContext(machine: AnyStateMachine): Data | undefined {
   // The real input may be no object. With this prototype, neither the input nor its text has a type.
   const empty: unknown = Object.create(
     { toString: () => UNKNOWN_TEXT },
-    { object: { value: { spec: {}, metadata: UNKNOWN } } },
+    { object: { value: { spec: {}, metadata: UNKNOWN } }, [INPUT]: { enumerable: true } },
   );
   const probe = (input: unknown) => orElse(undefined, () => evaluate(machine, input, UNKNOWN));
-  return probe(empty) ?? probe(UNKNOWN) ?? {};
+  return probe(empty) ?? probe(UNKNOWN);
 }
 
 function without({ ...data }: Record<string, unknown>, name: string): Data {

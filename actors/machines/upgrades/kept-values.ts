@@ -10,20 +10,23 @@ import { isPlainObject, sameJson, stableText } from '../../../schemas/json.ts';
 import type { ActorRecord, KeptValue, RecordUpgrade } from '../../runtime/index.ts';
 import { handlersContextOf } from '../record/stored-call.ts';
 import { outboxOf, withFields, withOutbox } from '../record/stored-machine.ts';
-import { checkPlaceholders, isIdentity } from './printed-upgrades.ts';
+import type { DeclaredFields } from './declared-fields.ts';
+import { checkPlaceholders } from './printed-upgrades.ts';
 
 type Fields = Record<string, unknown>;
 
 /** The first part of a path into the context of a child machine. The child's ref is the second. */
 const CHILDREN = '$troupe.children';
 
-const wrapped = new WeakMap<RecordUpgrade, RecordUpgrade>();
-
-/** Wraps the entry of a user's `upgrades` that has this index. Errors: `INVALID`. */
-export function keepingValues(upgrade: RecordUpgrade, index: number, isHandlers = false): RecordUpgrade {
+/** Wraps the entry of a user's `upgrades` at this index. `state` is for a kind with handlers. Errors: `INVALID`. */
+export function keepingValues(
+  upgrade: RecordUpgrade,
+  index: number,
+  state?: () => DeclaredFields,
+): RecordUpgrade {
   const { name, up, down } = upgrade;
   checkPlaceholders(upgrade, `upgrades[${index}]`);
-  const wrapper: RecordUpgrade = {
+  return {
     name,
     up(older) {
       const kept = outboxOf(older)?.kept?.[index];
@@ -31,7 +34,7 @@ export function keepingValues(upgrade: RecordUpgrade, index: number, isHandlers 
       const newer = up(withKept(older, index, []));
       const own = kept.filter(({ by = name }) => by === name);
       const restored = withContexts(newer, own.reduce(withValue, contextsOf(newer)));
-      return isHandlers ? withKnownFields(restored, own, true) : restored;
+      return state ? withKnownFields(restored, own, true) : restored;
     },
     down(newer) {
       // The functions may modify their argument.
@@ -40,16 +43,18 @@ export function keepingValues(upgrade: RecordUpgrade, index: number, isHandlers 
       // The next load reports an `up` that throws.
       const derived = orElse(context, () => contextsOf(up(copyOf(older))));
       const lost = lostValues(context, derived, []).map((value) => ({ ...value, by: name }));
-      return withKept(isHandlers ? withKnownFields(older, lost, false) : older, index, lost);
+      const stored = state ? withoutDroppedFields(withKnownFields(older, lost, false), state) : older;
+      return withKept(stored, index, lost);
     },
   };
-  wrapped.set(wrapper, upgrade);
-  return wrapper;
 }
 
-/** True if the user's entry behind this result of {@link keepingValues} leaves every record as it is. */
-export function changesNothing(upgrade: RecordUpgrade): boolean {
-  return isIdentity(wrapped.get(upgrade) ?? upgrade);
+/** Handlers give a field its initial value only once. The earlier release must do so again for one that is dropped. */
+function withoutDroppedFields(record: ActorRecord, declared: () => DeclaredFields): ActorRecord {
+  const context = handlersContextOf(record);
+  const isKept = (name: string) =>
+    Object.hasOwn(context.state, name) || Object.hasOwn(declared().initial, name);
+  return withFields(record, { context: { ...context, fields: context.fields?.filter(isKept) } });
 }
 
 /**

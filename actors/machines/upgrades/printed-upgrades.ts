@@ -1,9 +1,8 @@
 // Recognizes the entries of `upgrades` that the check of a release prints. Pure.
 
-import { orElse, TroupeError } from '../../../schemas/errors.ts';
-import type { ActorRecord, RecordUpgrade } from '../../runtime/index.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 
-/** Stands for a value that only the user knows. */
+/** Stands for a name or a value that only the user knows. */
 export const PLACEHOLDER = 'TODO_VALUE';
 
 /** Reads the source text, since no stored actor may reach the placeholder yet. Errors: `INVALID`. */
@@ -12,12 +11,6 @@ export function checkPlaceholders(upgrade: { up: unknown; down: unknown }, where
     if (new RegExp(`\\b${PLACEHOLDER}\\b`).test(String(upgrade[name])))
       throw new TroupeError(
         'INVALID',
-        `${where}: ${name} still has the placeholder ${PLACEHOLDER}; replace it by the value for that field`,
+        `${where}: ${name} still has the placeholder ${PLACEHOLDER}; replace it by the name or the value`,
       );
-}
-
-/** True if `up` returns its argument without reading the actor. */
-export function isIdentity({ up }: RecordUpgrade): boolean {
-  const empty = Object.freeze({}) as ActorRecord;
-  return orElse(false, () => up(empty) === empty);
 }

@@ -5,7 +5,6 @@
 import { type ActorOptions, type AnyActorLogic, createActor } from 'xstate';
 import { orElse } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
-import type { DataSchema } from '../definition/data-schema.ts';
 import { ROOT, type State } from '../record/stored-machine.ts';
 import { UNKNOWN } from '../xstate/context-probe.ts';
 import { type ActiveMachine, activeMachines } from '../xstate/declarations.ts';
@@ -18,6 +17,7 @@ import type { MachineStepper } from '../xstate/stepper.ts';
 import type { System } from '../xstate/system.ts';
 import { adjustTimers, pendingTimers } from './adjust-timers.ts';
 import { continueChildren, type FormerRelease, hasState, type Replaced } from './continue-children.ts';
+import type { DataSchema } from './data-schema.ts';
 import { noteDataUse } from './data-use.ts';
 import { type DeclaredFields, type Field, isMissing } from './declared-fields.ts';
 import { evaluate } from './evaluate.ts';

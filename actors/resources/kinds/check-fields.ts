@@ -1,132 +1,111 @@
-// Finds the fields that a release has renamed or given another type, and that its `upgrades` do not convert.
+// Finds the stored data that a release does not declare, and that its `upgrades` do not convert.
 //
-// It compares declarations with declarations, because an actor may store any value in a field. The records are read
-// only if those differ, to see whether an actor is affected. A release that loses one field and gains another counts as
-// a renaming, wherever the two are.
+// A schema declares all of the data. Without one, the initial value declares the fields at the top, and a change of
+// that value is a change of the declaration. The release that started last is not checked again, so it always starts.
 
 import { subjectsOf } from '../../../messaging/subjects.ts';
-import type { CheckedRelease, FieldTypes, Releases } from '../../../schemas/custom/releases.ts';
+import type { CheckedRelease, FieldTypes } from '../../../schemas/custom/releases.ts';
 import { orElse } from '../../../schemas/errors.ts';
 import {
-  changesNothing,
   type DurableDefinition,
   type Field,
   fieldAt,
   type Holder,
   isMissing,
+  Misfit,
   OPEN,
   typeOfValue,
+  upgradeStep,
   valueIn,
+  withNestedFields,
 } from '../../machines/index.ts';
-import { hasHost, newestVersion, upgradeRecord, versionOf } from '../../runtime/index.ts';
-import { BATCH, type CheckHost } from './check-methods.ts';
 import {
-  type FieldChange,
-  isTextOfNumber,
-  type NewType,
-  problemText,
-  type Replacement,
-} from './field-remedies.ts';
-import { inferChanges, type StoredActor } from './inferred-fields.ts';
-import { ProblemList } from './problem-list.ts';
+  type ActorRecord,
+  hasHost,
+  newestVersion,
+  type Shape,
+  upgradeRecord,
+  versionOf,
+} from '../../runtime/index.ts';
+import { BATCH, type CheckHost } from './check-methods.ts';
+import { type FieldProblem, isTextOfNumber, problemText } from './field-remedies.ts';
+import { MAX_PROBLEMS, ProblemList } from './problem-list.ts';
+import { standingOf } from './published-release.ts';
 
-/** One line for each problem. */
+/** How a release differs from the one that started last. */
+interface Changes {
+  readonly former: FieldTypes;
+  readonly added: readonly Field[];
+  readonly removed: readonly Field[];
+  /** The fields that have a type, and had another one or none. */
+  readonly typed: readonly Field[];
+  /** True if this actor must not have a field at the top that the release does not declare. */
+  isStrict(holder: Holder, record: ActorRecord): boolean;
+}
+
+/** One text for each problem. `shapes` resolves to those of all actors, if they are known. */
 export async function fieldProblems(
   definition: DurableDefinition,
-  { checked: last }: Releases,
+  last: CheckedRelease,
   host: CheckHost,
+  shapes: () => Promise<readonly Shape[] | undefined>,
 ): Promise<string[]> {
-  const version = newestVersion(definition);
-  if (!last || last.version > version) return [];
-  const problems = new ProblemList();
-  const describe = (change: FieldChange) => problemText(change, definition);
-  const actors = storedActors(definition, last, host);
-  if (!last.fields) {
-    for (const { change, key } of await inferChanges(definition, last, actors))
-      problems.add(describe(change), key);
-    return problems.lines;
-  }
+  const standing = standingOf(definition, last);
+  if (standing === 'unchanged' && (last.fields || last.digest === definition.release())) return [];
+  const changes = changesOf(definition, last, standing === 'new');
+  const { former, added, removed, typed } = changes;
+  const lastTypes = { ...last.fields?.lastTypes, ...former };
   const own = definition.fields().types;
-  const keepsEntries = () => (definition.upgrades ?? []).slice(last.version - 1).some(changesNothing);
-  const changes = [
-    ...replacements(last.fields.types, own).filter(({ mayBeEntries }) => !(mayBeEntries && keepsEntries())),
-    ...newTypes(last.fields.lastTypes, own),
-  ];
-  const filled = newTypes(last.fields.types, own).filter(({ from }) => from === OPEN);
-  if (changes.length + filled.length === 0) return [];
-  for (const { change, key, count } of await findUnconverted([...changes, ...filled], actors, own))
-    problems.add(describe(change), key, count);
-  if (problems.lines.length > 0 || last.version < version) return problems.lines;
+  const retyped = typed.filter(({ path }) => Object.hasOwn(lastTypes, path) && lastTypes[path] !== own[path]);
+  const mayHaveUndeclared = async () =>
+    !last.fields?.isChecked ||
+    !(await shapes())?.every(({ release, hasUndeclared }) => release && !hasUndeclared);
+  const mustRead =
+    definition.dataSchema ||
+    removed.length + retyped.length > 0 ||
+    !last.fields ||
+    (standing === 'new' && (await mayHaveUndeclared()));
+  if (!mustRead) return [];
+  const problems = new ProblemList();
+  const describe = (problem: FieldProblem) => problemText(problem, definition, changes);
+  for (const { problem, key, count } of await storedProblems(definition, changes, host))
+    problems.add(describe(problem), key, count);
+  if (problems.lines.length > 0 || last.version !== newestVersion(definition)) return problems.lines;
   if (!(await hasHost(host.world.bus, subjectsOf(host.cluster), definition.kind.plural))) return [];
-  for (const change of changes) problems.add(describe(change), 'running replicas can still store it');
+  const why = 'running replicas can still store it';
+  if (added.length > 0) for (const field of removed) problems.add(describe({ field }), why);
+  for (const field of retyped) {
+    const from = lastTypes[field.path] || 'null';
+    if (from !== 'null' || standing === 'new') problems.add(describe({ field, from }), why);
+  }
   return problems.lines;
 }
 
-/** The actors as this release would load them. The check of the records reports an upgrade that throws. */
-async function* storedActors(
-  definition: DurableDefinition,
-  last: CheckedRelease,
-  { world, view }: CheckHost,
-): AsyncIterable<StoredActor> {
-  let seen = 0;
-  for await (const entry of view.idle.records(definition.kind.plural)) {
-    const { key, record } = entry;
-    entry.compact();
-    if (++seen % BATCH === 0) await world.clock.sleep(0);
-    if (versionOf(record) > last.version || record.actor.outgoing?.isDeleted) continue;
-    const holders = orElse([], () =>
-      definition.fields().holdersIn(upgradeRecord(record, definition, key).actor),
-    );
-    yield { key, holders, digest: record.actor.release?.digest };
-  }
-}
-
-function replacements(former: FieldTypes, own: FieldTypes): Replacement[] {
-  const allRemoved = onlyIn(former, own);
-  const allAdded = onlyIn(own, former);
-  const isNested = ({ names }: Field) => names.length > 1;
-  // A field does not move to another machine.
-  return [...new Set(allRemoved.map(({ owner }) => owner))].flatMap((owner) => {
-    const removed = allRemoved.filter((field) => field.owner === owner);
-    const added = allAdded.filter((field) => field.owner === owner);
-    if (added.length === 0) return [];
-    const move =
-      removed.length + added.length === 2 ? moveOf(removed[0]!, added[0]!, former, own) : undefined;
-    return {
-      removed,
-      added,
-      move,
-      mayBeEntries: !move && (removed.every(isNested) || added.every(isNested)),
-    };
-  });
-}
-
-/** A field at the top has another name, or a field of the same name has moved into or out of an object. */
-function moveOf(removed: Field, added: Field, former: FieldTypes, own: FieldTypes): Replacement['move'] {
-  const isAlike = (from: Field, to: Field) => shapeOf(from, former) === shapeOf(to, own);
-  if (removed.names.length + added.names.length === 2 && isAlike(removed, added))
-    return { from: removed, to: added };
-  for (const from of withOnlyChildren(removed, former))
-    for (const to of withOnlyChildren(added, own))
-      if (from.names.length !== to.names.length && from.names.at(-1) === to.names.at(-1) && isAlike(from, to))
-        return { from, to };
-  return undefined;
-}
-
-/** The types of a field and of those inside it. */
-function shapeOf({ path }: Field, types: FieldTypes): string {
-  const inside = Object.keys(types).filter((one) => one === path || one.startsWith(`${path}.`));
-  return JSON.stringify(inside.sort().map((one) => [one.slice(path.length), types[one]]));
-}
-
-/** The field, the one inside it if there is only one, and so on. */
-function withOnlyChildren(field: Field, types: FieldTypes): Field[] {
-  const children = Object.keys(types)
+function changesOf(definition: DurableDefinition, last: CheckedRelease, isNew: boolean): Changes {
+  const { types: own, optional, owners } = definition.fields();
+  // After a rollback, the fields of the last release are those of another record version.
+  const former = (last.version <= newestVersion(definition) && last.fields?.types) || own;
+  const isInferred = ({ owner }: Field) => owners.has(owner) && !(definition.dataSchema && owner === '');
+  const added = onlyIn(own, former);
+  const required = Object.keys(own)
     .map(fieldAt)
-    .filter(
-      ({ path, names }) => path.startsWith(`${field.path}.`) && names.length === field.names.length + 1,
-    );
-  return children.length === 1 ? [field, ...withOnlyChildren(children[0]!, types)] : [field];
+    .filter(({ path, names }) => names.length === 1 && !optional.has(path));
+  return {
+    former,
+    added,
+    // A release that has run before ignores the fields that a later one has only added.
+    removed: isNew || added.length > 0 ? onlyIn(former, own).filter(isInferred) : [],
+    typed: Object.keys(own)
+      .filter((path) => own[path] !== OPEN && own[path] !== former[path])
+      .map(fieldAt)
+      .filter(isInferred),
+    // COMPAT(0.11.0): it publishes no fields. An actor that it has stored lacks one only if the program has changed.
+    isStrict: (holder, { actor }) =>
+      last.fields
+        ? isNew
+        : actor.release?.digest === last.digest &&
+          required.some((field) => field.owner === holder.owner && isMissing(holder, field)),
+  };
 }
 
 /** Omits the fields whose parent is not an object in `other`, since the change is then that of the parent. */
@@ -139,65 +118,76 @@ function onlyIn(types: FieldTypes, other: FieldTypes): Field[] {
     );
 }
 
-function newTypes(former: FieldTypes, own: FieldTypes): NewType[] {
-  return Object.entries(own).flatMap(([path, to]) =>
-    to !== OPEN && Object.hasOwn(former, path) && former[path] !== to
-      ? { field: fieldAt(path), from: former[path]!, to }
-      : [],
-  );
-}
-
-interface Finding {
-  change: FieldChange;
-  readonly key: string;
-  count: number;
-}
-
-/** One finding for each conversion, since its entry of `upgrades` has to suit all actors. */
-async function findUnconverted(
-  changes: readonly FieldChange[],
-  actors: AsyncIterable<StoredActor>,
-  own: FieldTypes,
-): Promise<Finding[]> {
-  const found = new Map<unknown, Finding>();
-  for await (const { key, holders } of actors) {
-    const left = changes.flatMap((change) => unconverted(change, holders, own) ?? []);
-    for (const [id, change] of new Map(
-      left.map((one) => ['from' in one ? `${one.field.path} ${one.from}` : one, one]),
-    )) {
-      const finding = found.get(id) ?? { change, key, count: 0 };
+/** One finding for each entry of `upgrades` that is needed, since that has to suit all actors. */
+async function storedProblems(definition: DurableDefinition, changes: Changes, { world, view }: CheckHost) {
+  const found = new Map<string, { problem: FieldProblem; key: string; count: number }>();
+  let seen = 0;
+  for await (const entry of view.idle.records(definition.kind.plural)) {
+    const { key, record } = entry;
+    entry.compact();
+    if (++seen % BATCH === 0) await world.clock.sleep(0);
+    if (versionOf(record) > newestVersion(definition) || record.actor.outgoing?.isDeleted) continue;
+    // The check of the records reports an upgrade that throws.
+    const problems = orElse([], () =>
+      problemsOf(upgradeRecord(record, definition, key), definition, changes, world.clock.now()),
+    );
+    for (const [id, problem] of new Map(problems.map((one) => [`${one.field.path} ${one.from}`, one]))) {
+      const finding = found.get(id) ?? { problem, key, count: 0 };
       finding.count += 1;
-      if ('from' in change && change.hasOtherText) finding.change = change;
-      found.set(id, finding);
+      if (problem.hasOtherText) finding.problem = problem;
+      if (found.size < MAX_PROBLEMS) found.set(id, finding);
     }
   }
-  return [...found.values()];
+  return found.values();
 }
 
-/** The part of the change that is still to be done in an actor. */
-function unconverted(
-  change: FieldChange,
-  holders: readonly Holder[],
-  own: FieldTypes,
-): FieldChange | undefined {
-  const { owner } = 'from' in change ? change.field : change.removed[0]!;
-  for (const holder of holders.filter((one) => one.owner === owner)) {
-    const otherType = (field: Field): NewType | undefined => {
+function problemsOf(
+  record: ActorRecord,
+  definition: DurableDefinition,
+  changes: Changes,
+  nowMs: number,
+): FieldProblem[] {
+  const fields = definition.fields();
+  const problems: FieldProblem[] = [];
+  const misfit = misfitOf(record, definition, changes, nowMs);
+  if (misfit) problems.push({ field: fieldAt(String(misfit.keys[0] ?? '')), misfit });
+  for (const holder of fields.holdersIn(record.actor)) {
+    const isOwn = ({ owner }: Field) => owner === holder.owner;
+    const undeclared = changes.isStrict(holder, record) ? fields.undeclaredIn(holder) : [];
+    for (const field of [...changes.removed.filter(isOwn), ...undeclared])
+      if (valueIn(holder.data, field) !== undefined) problems.push({ field });
+    for (const field of changes.typed.filter(isOwn)) {
       const value = valueIn(holder.data, field);
-      const [from, to] = [typeOfValue(value), own[field.path]!];
-      if (from === to || from === OPEN || to === OPEN) return undefined;
-      return { field, from, to, hasOtherText: from === 'string' && !isTextOfNumber(value) };
-    };
-    if ('from' in change) {
-      const stored = otherType(change.field);
-      if (stored && [OPEN, stored.from].includes(change.from)) return stored;
-      continue;
+      const isEmpty =
+        value === null || (value === undefined && holder.cleared.includes(field.names.join('.')));
+      // An actor may have cleared a field that always had a type.
+      const from = isEmpty && changes.former[field.path] === OPEN ? 'null' : typeOfValue(value);
+      if (from !== OPEN && from !== fields.types[field.path])
+        problems.push({ field, from, hasOtherText: from === 'string' && !isTextOfNumber(value) });
     }
-    const hasRemoved = change.removed.some((field) => valueIn(holder.data, field) !== undefined);
-    if (hasRemoved && change.added.some((field) => isMissing(holder, field))) return change;
-    // An upgrade may have moved the value without converting it.
-    const stored = change.added.map(otherType).find(Boolean);
-    if (stored) return stored;
   }
-  return undefined;
+  return problems;
+}
+
+/** A whole upgrade is costly, and most actors fit as soon as they have the new fields. */
+function misfitOf(
+  record: ActorRecord,
+  definition: DurableDefinition,
+  { added }: Changes,
+  nowMs: number,
+): Misfit | undefined {
+  const { dataSchema } = definition;
+  if (!dataSchema) return undefined;
+  const fields = definition.fields();
+  const { context } = record.actor;
+  const data = fields.dataOf(context);
+  const missing = added.filter((field) => field.owner === '' && isMissing({ data, cleared: [] }, field));
+  const filled = orElse(data, () => withNestedFields(data, missing, fields.initial));
+  if (!dataSchema.misfitIn(fields.withData(context, filled))) return undefined;
+  try {
+    upgradeStep(record, definition, nowMs);
+    return undefined;
+  } catch (error) {
+    return error instanceof Misfit ? error : undefined;
+  }
 }

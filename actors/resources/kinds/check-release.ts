@@ -6,7 +6,13 @@
 
 import { keyOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
-import { CHECKED_RELEASE, definitionKind, HOSTED, SERVICE } from '../../../schemas/custom/definition.ts';
+import {
+  CHECKED_RELEASE,
+  definitionKind,
+  HOSTED,
+  KIND_SET,
+  SERVICE,
+} from '../../../schemas/custom/definition.ts';
 import { type CheckedRelease, type Releases, releasesOf } from '../../../schemas/custom/releases.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -30,6 +36,7 @@ import {
   inputPagesOf,
   newestVersion,
   oldestVersion,
+  type Shape,
   ShapeSamples,
   upgradeRecord,
   versionOf,
@@ -38,6 +45,7 @@ import {
 import type { ActorDefinition, DurableKind } from '../definition/definition.ts';
 import { indexRules } from '../index-rules.ts';
 import { fieldProblems } from './check-fields.ts';
+import { kindSetOf } from './check-kinds.ts';
 import { BATCH, type CheckHost, checkMethods, type StartingReplica } from './check-methods.ts';
 import { checkUpgrades } from './check-upgrades.ts';
 import { MAX_PROBLEMS, ProblemList } from './problem-list.ts';
@@ -64,10 +72,12 @@ export async function checkRelease(
   const own = publishedRelease(definition, releases, host.world.clock.now(), isRunning);
   const isChecked = last?.digest === own.digest && started.every(({ version }) => version <= own.version);
   const isHosted = stored?.metadata.annotations?.[HOSTED];
-  const problems = isHosted ? await fieldProblems(definition, releases, host) : [];
-  if (isHosted && !isChecked) {
+  let sampled: ReturnType<typeof shapesOf> | undefined;
+  const shapes = () => (sampled ??= shapesOf(definition, host));
+  const problems = isHosted && last ? await fieldProblems(definition, last, host, shapes) : [];
+  if (isHosted && !isChecked && problems.length === 0) {
     const isRollback = own.digest === last?.previous || started.some(({ digest }) => digest === own.digest);
-    if (!(await passesSamples(definition, host, own)))
+    if (!(await shapes())?.every((shape) => canUpgradeAll(shape, definition, { started: own.releases })))
       problems.push(...(await storedProblems(definition, host, releases, own, isRollback)));
     if (problems.length === 0 && last && !isRollback)
       problems.push(...(await rollingProblems(definition, last, own, host)));
@@ -78,9 +88,11 @@ export async function checkRelease(
       `${definition.kind.kind}: this release needs an upgrade:\n${problems.join('\n')}`,
     );
   if (replica && isHosted) await checkMethods(definition, replica, releases, host);
+  const kindSet = replica ? kindSetOf(replica) : stored?.metadata.annotations?.[KIND_SET];
   const annotations = {
     ...crd.metadata.annotations,
     ...(service && { [SERVICE]: service }),
+    ...(kindSet && { [KIND_SET]: kindSet }),
     [CHECKED_RELEASE]: JSON.stringify(own),
   };
   return { ...crd, metadata: { ...crd.metadata, annotations } };
@@ -103,17 +115,15 @@ function checkedService(
   throw new TroupeError('CONFLICT', lines.join('\n'));
 }
 
-async function passesSamples(
-  definition: DurableDefinition,
+/** Undefined if the records are in memory, or the index does not know their shapes. */
+async function shapesOf(
+  { kind }: DurableDefinition,
   { world, view, bucket }: CheckHost,
-  own: CheckedRelease,
-): Promise<boolean> {
-  const { plural } = definition.kind;
-  if (view.idle.isWhole(plural)) return false;
+): Promise<Shape[] | undefined> {
+  if (view.idle.isWhole(kind.plural)) return undefined;
   const index = new IndexReader(bucket, indexRules(view), world.clock, view);
-  const samples = await new ShapeSamples(bucket, plural).read(index, view.stopped);
-  const releases = { started: own.releases ?? [] };
-  return !!samples && [...samples.values()].every(({ shape }) => canUpgradeAll(shape, definition, releases));
+  const samples = await new ShapeSamples(bucket, kind.plural).read(index, view.stopped);
+  return samples && [...samples.values()].map(({ shape }) => shape);
 }
 
 /** Upgrades each record, and converts it back, without storing the result. */

@@ -1,58 +1,69 @@
-// Describes a changed field, with the entry of `upgrades` that converts it. Pure.
+// Describes a stored field that a release cannot read, with what to add for it. Pure.
 //
-// An entry never guesses. It is complete only if one field has moved, or if a number has become its text or the
-// reverse. Any other has a placeholder for each value. The same text is valid JavaScript and strict TypeScript.
+// An entry of `upgrades` never guesses: it has a placeholder for each name or value that only the user knows. The same
+// text is valid JavaScript and strict TypeScript.
 
-import { type DurableDefinition, type Field, PLACEHOLDER } from '../../machines/index.ts';
+import type { FieldTypes } from '../../../schemas/custom/releases.ts';
+import { isOrdinary } from '../../../schemas/json.ts';
+import {
+  type DurableDefinition,
+  type Field,
+  type Misfit,
+  OPEN,
+  PLACEHOLDER,
+  UNDECLARED,
+  valueIn,
+} from '../../machines/index.ts';
 
-export interface Replacement {
-  readonly removed: readonly Field[];
-  readonly added: readonly Field[];
-  /** The only way in which the value can have moved. Each is the removed or added field, or is inside it. */
-  readonly move?: { readonly from: Field; readonly to: Field };
-  /** The fields may be the initial entries of a map. */
-  readonly mayBeEntries?: boolean;
-}
-
-export interface NewType {
+/** Without `from` and `misfit`, the release does not declare the field. */
+export interface FieldProblem {
   readonly field: Field;
-  readonly from: string;
-  readonly to: string;
+  /** The stored type, which is not the declared one. */
+  readonly from?: string;
   /** A stored string is not the text of a number. */
   readonly hasOtherText?: boolean;
-  /** Only the stored values suggest it. */
-  readonly isInferred?: true;
+  readonly misfit?: Misfit;
 }
 
-export type FieldChange = Replacement | NewType;
+interface Declarations {
+  readonly former: FieldTypes;
+  readonly added: readonly Field[];
+}
 
-/** Those of `up`, and those of `down`. */
-type Statements = readonly [string, string];
-
-const MAX_LISTED = 5;
+const MAX_VALUE_LENGTH = 80;
 
 export function problemText(
-  change: FieldChange,
-  { handlers, upgrades = [] }: Pick<DurableDefinition, 'handlers' | 'upgrades'>,
+  problem: FieldProblem,
+  definition: DurableDefinition,
+  changes: Declarations,
 ): string {
-  const { path } = 'from' in change ? change.field : change.added[0]!;
-  const name = JSON.stringify(`${upgrades.length + 1}-${path.slice(-60)}`);
-  const keep = `append to \`upgrades\` the entry \`{ name: ${name}, up: (record) => record, down: (record) => record }\``;
-  const entry = entryFor(change, name, !!handlers);
-  const append =
-    `append to \`upgrades\` the entry \`${entry}\`` +
-    (entry.includes(PLACEHOLDER) ? `, and replace each ${PLACEHOLDER} by the value for that field` : '');
-  if ('from' in change) {
-    const { field, from, to } = change;
-    return change.isInferred
-      ? `the field ${listed([field])} is stored as ${from}, and its initial value is ${to}; ` +
-          `if its type has not changed, ${keep}; otherwise ${append}`
-      : `the field ${listed([field])} has changed its type from ${from} to ${to}; ${append}`;
+  const { field, from, misfit } = problem;
+  const path = JSON.stringify(field.path);
+  const option = definition.handlers ? 'state' : 'context';
+  if (misfit) {
+    const names = misfit.keys.map(String);
+    const isField =
+      names.length === 1 || definition.fields().types[names.slice(0, -1).join('.')] === 'object';
+    const remedies =
+      misfit.reason === UNDECLARED && isField
+        ? undeclared({ path: names.join('.'), owner: '', names }, `\`${option}Schema\``, definition, changes)
+        : [`Correct the schema, or edit the actors, or ${conversion(problem, definition)}`];
+    return [misfit.message, ...remedies].join('\n');
   }
-  const problem = `it has ${listed(change.added)} in place of ${listed(change.removed)}`;
-  return change.mayBeEntries
-    ? `${problem}; if no value has moved, as when the initial entries of a map change, ${keep}; otherwise ${append}`
-    : `${problem}; if the fields are unrelated, use two releases; otherwise ${append}`;
+  if (from) {
+    const to = definition.fields().types[field.path];
+    return [
+      `the field ${path} has changed its type from ${from} to ${to}`,
+      `If it can have both types, declare a \`${option}Schema\`.`,
+      `Otherwise ${conversion(problem, definition)}`,
+    ].join('\n');
+  }
+  const place = [field.owner + option, ...field.names.slice(0, -1)].join('.');
+  const line = `${keyOf(field.names.at(-1)!)}: undefined`;
+  return [
+    `this release does not declare the field ${path}`,
+    ...undeclared(field, `the initial \`${place}\` as \`${line}\``, definition, changes),
+  ].join('\n');
 }
 
 /** Whether the printed conversion to a number keeps this text. */
@@ -60,15 +71,83 @@ export function isTextOfNumber(text: unknown): boolean {
   return JSON.stringify(Number(text) || 0) === text;
 }
 
-function entryFor(change: FieldChange, name: string, isState: boolean): string {
-  const { owner } = 'from' in change ? change.field : change.added[0]!;
-  const root = isState ? 'state' : owner ? 'child.context' : 'record.actor.context';
-  const statements = 'from' in change ? conversions(change, root) : replacements(change, root);
-  const [up, down] = statements.map((body) =>
-    isState ? `(state) => { ${body} return state; }` : onRecord(body, owner),
-  );
+function undeclared(
+  field: Field,
+  where: string,
+  definition: DurableDefinition,
+  changes: Declarations,
+): string[] {
+  const to = newNameOf(field, definition.fields().types, changes) ?? PLACEHOLDER;
+  const root = rootOf(field, definition);
+  const [former, next] = [field.names, field.names.with(-1, to)];
+  const ifSet = (names: readonly string[]) => `if (${pathTo(root, names, '?.')} !== undefined)`;
+  const move = (from: readonly string[], to: readonly string[]) =>
+    `${ifSet(from)} { ${pathTo(root, to)} = ${pathTo(root, from)}; delete ${pathTo(root, from)}; }`;
+  const rename = append('rename', field, definition, move(former, next), move(next, former));
+  const drop = append('drop', field, definition, `delete ${pathTo(root, former, '?.')};`, '');
+  return [
+    `If it is still used, add it to ${where}.`,
+    `If it is now called ${to === PLACEHOLDER ? 'otherwise' : JSON.stringify(to)}, ${rename}`,
+    `If its values are no longer needed, ${drop}`,
+  ];
+}
+
+/** The only new field beside this one that can hold its values. */
+function newNameOf(field: Field, own: FieldTypes, { former, added }: Declarations): string | undefined {
+  const parentOf = ({ owner, names }: Field) => owner + names.slice(0, -1).join('.');
+  const isAlike = (other: Field) =>
+    (former[field.path] ?? OPEN) === OPEN || typesIn(field, former) === typesIn(other, own);
+  const candidates = added.filter((other) => parentOf(other) === parentOf(field) && isAlike(other));
+  return candidates.length === 1 ? candidates[0]!.names.at(-1) : undefined;
+}
+
+/** The types of a field and of those inside it. */
+function typesIn({ path }: Field, types: FieldTypes): string {
+  const inside = Object.keys(types).filter((one) => one === path || one.startsWith(`${path}.`));
+  return JSON.stringify(inside.sort().map((one) => [one.slice(path.length), types[one]]));
+}
+
+function conversion({ field, from, hasOtherText }: FieldProblem, definition: DurableDefinition): string {
+  const { types, initial } = definition.fields();
+  const root = rootOf(field, definition);
+  const names = field.path === '' ? [PLACEHOLDER] : field.names;
+  const [value, optional] = [pathTo(root, names), pathTo(root, names, '?.')];
+  const entry = (up: string, down: string) => append('convert', field, definition, up, down);
+  const to = types[field.path];
+  if (from === 'null') {
+    const given = field.owner === '' ? valueIn(initial, field) : undefined;
+    const text = given !== undefined && isOrdinary(given) ? JSON.stringify(given) : '';
+    const filled = text && text.length <= MAX_VALUE_LENGTH ? text : PLACEHOLDER;
+    return entry(`if (${pathTo(root, names.slice(0, -1), '?.')}) ${value} ??= ${filled};`, '');
+  }
+  if (hasOtherText || [from, to].sort().join() !== 'number,string') {
+    const open = from ? `if (${optional} != null) ${value} = ${PLACEHOLDER};` : `${value} = ${PLACEHOLDER};`;
+    return entry(open, open);
+  }
+  const toText = `if (typeof ${optional} === 'number') ${value} = String(${value});`;
+  const toNumber = `if (JSON.stringify(Number(${optional}) || 0) === ${optional}) ${value} = Number(${value});`;
+  return to === 'string' ? entry(toText, toNumber) : entry(toNumber, toText);
+}
+
+function rootOf({ owner }: Field, { handlers }: DurableDefinition): string {
+  return handlers ? 'state' : owner ? 'child.context' : 'record.actor.context';
+}
+
+/** `statements` are those of `up`, and those of `down`. */
+function append(
+  verb: string,
+  field: Field,
+  { handlers, upgrades = [] }: DurableDefinition,
+  ...statements: string[]
+): string {
+  const name = JSON.stringify(`${upgrades.length + 1}-${verb}-${field.path.slice(-60)}`);
+  const [up, down] = statements.map((body) => {
+    if (body === '') return handlers ? '(state) => state' : '(record) => record';
+    return handlers ? `(state) => { ${body} return state; }` : onRecord(body, field.owner);
+  });
   const entry = `{ name: ${name}, up: ${up}, down: ${down} }`;
-  return isState ? `upgradeState(${entry})` : entry;
+  const todo = entry.includes(PLACEHOLDER) ? `, and replace each ${PLACEHOLDER}` : '';
+  return `append to \`upgrades\` the entry \`${handlers ? `upgradeState(${entry})` : entry}\`${todo}.`;
 }
 
 /** `Object` makes TypeScript accept any field. */
@@ -79,58 +158,15 @@ function onRecord(body: string, owner: string): string {
   return `(stored) => { const record = Object(structuredClone(stored)); ${all} return record; }`;
 }
 
-function conversions({ field, from, to, hasOtherText, isInferred }: NewType, root: string): Statements {
-  const value = pathTo(root, field.names);
-  const optional = optionalPathTo(root, field.names);
-  if (isInferred || hasOtherText || [from, to].sort().join() !== 'number,string') {
-    const open = `if (${optional} != null) ${value} = ${PLACEHOLDER};`;
-    return [open, open];
-  }
-  const toText = `if (typeof ${optional} === 'number') ${value} = String(${value});`;
-  const toNumber = `if (JSON.stringify(Number(${optional}) || 0) === ${optional}) ${value} = Number(${value});`;
-  return to === 'string' ? [toText, toNumber] : [toNumber, toText];
+function keyOf(name: string): string {
+  return /^[a-z_$][\w$]*$/i.test(name) ? name : JSON.stringify(name);
 }
 
-function replacements({ removed, added, move }: Replacement, root: string): Statements {
-  if (!move) return [placeholders(removed, added, root), placeholders(added, removed, root)];
-  return [moved(move.from, move.to, removed[0]!, root), moved(move.to, move.from, added[0]!, root)];
-}
-
-/** A nested field is not deleted, since it may be an entry of a map. */
-function placeholders(former: readonly Field[], next: readonly Field[], root: string): string {
-  const assigned = next.map(({ names }) => {
-    const guard = names.length > 1 ? `if (${optionalPathTo(root, names.slice(0, -1))}) ` : '';
-    return `${guard}${pathTo(root, names)} = ${PLACEHOLDER};`;
-  });
-  const deleted = former.flatMap(({ names }) => (names.length > 1 ? [] : `delete ${pathTo(root, names)};`));
-  return [...assigned, ...deleted].join(' ');
-}
-
-/** `dropped` is `from`, or an object around it, which is deleted once it is empty. */
-function moved(from: Field, to: Field, dropped: Field, root: string): string {
-  const parentsOf = ({ names }: Field) => names.slice(1).map((_, at) => pathTo(root, names.slice(0, at + 1)));
-  const emptied = parentsOf(from).slice(dropped.names.length - 1);
-  const statements = [
-    ...parentsOf(to).map((parent) => `${parent} ??= {};`),
-    `${pathTo(root, to.names)} = ${pathTo(root, from.names)};`,
-    `delete ${pathTo(root, from.names)};`,
-    ...emptied.reverse().map((parent) => `if (Object.keys(${parent}).length === 0) delete ${parent};`),
-  ];
-  return `if (${optionalPathTo(root, from.names)} !== undefined) { ${statements.join(' ')} }`;
-}
-
-function listed(fields: readonly Field[]): string {
-  const paths = fields.slice(0, MAX_LISTED).map(({ path }) => JSON.stringify(path));
-  return paths.join(', ') + (fields.length > MAX_LISTED ? ', …' : '');
-}
-
-function pathTo(root: string, names: readonly string[]): string {
-  const accessorOf = (name: string) =>
-    /^[a-z_$][\w$]*$/i.test(name) ? `.${name}` : `[${JSON.stringify(name)}]`;
-  return root + names.map(accessorOf).join('');
-}
-
-/** An actor can lack the parent of a field. The name of a nested field is an identifier. */
-function optionalPathTo(root: string, [first, ...nested]: readonly string[]): string {
-  return [pathTo(root, [first!]), ...nested].join('?.');
+/** An actor can lack the parent of a field, so a path that is only read has `?.` after its first name. */
+function pathTo(root: string, names: readonly string[], dot = '.'): string {
+  return names.reduce((path, name, at) => {
+    const isOptional = at > 0 && dot === '?.';
+    if (keyOf(name) === name) return `${path}${isOptional ? dot : '.'}${name}`;
+    return `${path}${isOptional ? dot : ''}[${keyOf(name)}]`;
+  }, root);
 }

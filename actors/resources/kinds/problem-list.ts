@@ -13,8 +13,10 @@ export class ProblemList {
   }
 
   get lines(): string[] {
-    return [...this.found].map(
-      ([text, { key, count }]) => `- ${text} (${count === 1 ? key : `${count} actors, such as ${key}`})`,
-    );
+    return [...this.found].map(([text, { key, count }]) => {
+      const [problem, ...remedies] = text.split('\n');
+      const actors = count === 1 ? key : `${count} actors, such as ${key}`;
+      return [`- ${problem} (${actors})`, ...remedies].join('\n  ');
+    });
   }
 }

@@ -9,6 +9,7 @@ import {
   type Releases,
   type StartedRelease,
 } from '../../../schemas/custom/releases.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import {
   type Charts,
@@ -32,6 +33,7 @@ import type { DurableKind } from '../definition/definition.ts';
 import type { Options } from './user-options.ts';
 
 const MAX_RELEASES = 4;
+const MAX_SOURCES = 16;
 const MAX_ALIKE = 256;
 const MAX_FORMER_METHODS = 256;
 /** For all releases together. An object's annotations may have 256 KiB. */
@@ -122,14 +124,33 @@ export function methodsDigest({ handlers }: Pick<StartedRelease, 'handlers'>): s
   return sha256(JSON.stringify(transitionTypes(handlers).sort())).slice(0, 12);
 }
 
+/** Compares a release with the one that started last. A `returning` one has started before that. */
+export function standingOf(
+  definition: DurableDefinition,
+  { fields, version }: CheckedRelease,
+): 'unchanged' | 'returning' | 'new' {
+  if (fields?.sources?.at(-1) === definition.source()) return 'unchanged';
+  if (fields?.sources) return fields.sources.includes(definition.source()) ? 'returning' : 'new';
+  // COMPAT(0.12.0): it publishes no source digest, and has no schemas.
+  const { types } = definition.fields();
+  const isSame = version === newestVersion(definition) && sameJson(fields?.types ?? types, types);
+  return isSame && !definition.dataSchema ? 'unchanged' : 'new';
+}
+
 function publishedFields(definition: DurableDefinition, last?: CheckedRelease): PublishedFields {
   const { types, nested } = definition.fields();
+  const source = definition.source();
+  const standing = last ? standingOf(definition, last) : 'new';
   const own = Object.fromEntries(Object.entries(types).filter(([, type]) => type !== OPEN));
   const all = { ...(last?.version === newestVersion(definition) && last.fields?.lastTypes), ...own };
   return {
     types,
     lastTypes: Buffer.byteLength(JSON.stringify(all)) > 2 * MAX_PATH_BYTES ? own : all,
     firstNested: last?.fields?.firstNested ?? nested.map(({ path }) => path),
+    sources: [...(last?.fields?.sources ?? []).filter((one) => one !== source), source].slice(-MAX_SOURCES),
+    isChecked:
+      !definition.dataSchema &&
+      (standing === 'new' || (standing === 'unchanged' && !!last?.fields?.isChecked)),
   };
 }
 

@@ -27,6 +27,7 @@ import {
   keepingValues,
   type Layout,
   lifecycleOf,
+  machineSources,
   namesOf,
   nodesOf,
   type PerformEffect,
@@ -37,6 +38,7 @@ import {
   resultOf,
   SPEC_LAYOUT,
   showStored,
+  sourceDigest,
 } from '../../machines/index.ts';
 import type { DurableKind } from '../definition/definition.ts';
 import { type ReferenceWatch, type SelectorWatch, schemaOf } from '../definition/watch.ts';
@@ -84,11 +86,18 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
   const layout = spec ? SPEC_LAYOUT : PLAIN_LAYOUT;
   const lifecycle = lifecycleOf(options as Parameters<typeof lifecycleOf>[0], refuse);
   const dataSchema = dataSchemaOf(options, handlers, refuse);
-  const { release, fields } = releaseOf(options, prepared.stepper.charts, lifecycle, dataSchema, handlers);
+  const { release, source, fields } = releaseOf(
+    options,
+    prepared.stepper.charts,
+    lifecycle,
+    dataSchema,
+    handlers,
+  );
   return {
     schema: withQueries(schemaFor(options, crd), options),
     ...prepared,
     release,
+    source,
     fields,
     dataSchema,
     dataUse: dataUseOf(options, release),
@@ -115,7 +124,7 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
     watches,
     admission: userAdmission(options.admission),
     subresources: userSubresources(options.subresources, refuse),
-    upgrades: upgrades?.map((upgrade, at) => keepingValues(upgrade, at, !!handlers)),
+    upgrades: upgrades?.map((one, index) => keepingValues(one, index, handlers && fields)),
     limits: limits && Object.fromEntries(Object.entries(limits).filter(([, value]) => value !== undefined)),
     crd,
     isHosted: true,
@@ -135,7 +144,7 @@ function dataSchemaOf(
   return schema;
 }
 
-/** Both are computed on first use, since they call the machine's context function. */
+/** All are computed on first use, since they call the machine's context function. */
 function releaseOf(
   options: Options,
   charts: Charts,
@@ -145,7 +154,12 @@ function releaseOf(
 ) {
   const { machine, spec, upgrades, status } = options;
   let declared: DeclaredFields | undefined;
-  const fields = () => (declared ??= new DeclaredFields(charts, { isState: !!handlers, hasSpec: !!spec }));
+  const fields = () =>
+    (declared ??= new DeclaredFields(charts, {
+      isState: !!handlers,
+      hasSpec: !!spec,
+      hasSchema: !!dataSchema,
+    }));
   const release = releaseDigest(machine, charts, () => {
     const nested = fields().nested.map(({ path }) => path);
     return [
@@ -157,7 +171,15 @@ function releaseOf(
       ...(dataSchema ? [dataSchema.describe()] : []),
     ];
   });
-  return { release, fields };
+  // The machine, the status and the replies of handlers are Troupe's own code.
+  const { replies, publicContext, effects } = options;
+  const code = handlers
+    ? handlers.source
+    : [machine.config, machineSources(charts), status, replies, publicContext, effects];
+  let digest: string | undefined;
+  const source = () =>
+    (digest ??= sourceDigest([code, lifecycle], [fields().types, upgrades?.length, dataSchema?.describe()]));
+  return { release, source, fields };
 }
 
 function relatedKindOf(related: RelatedKind, refuse: (text: string) => Error): Kind {

@@ -212,6 +212,7 @@ function definitionOf(options: HandlersOptions<object, object>): DurableKind {
         mutations: new Map(Object.entries(code.mutations)),
         internal,
         mutate,
+        source: { handlers, mutations, queries, publicState },
         initial,
       },
     },

@@ -100,8 +100,8 @@ export interface CommonOptions<
   /** A new actor starts with this state. Existing actors get each field that a later release adds, at any depth. */
   readonly state: State;
   /**
-   * The state must fit this Standard Schema, and has its type. A call that breaks it fails, and a stored actor that does
-   * not fit is never run. By default, `state` declares the fields.
+   * The state must fit this Standard Schema, and has its type. A call that breaks it fails, and a stored actor that
+   * does not fit is never run. By default, `state` declares the fields.
    */
   readonly stateSchema?: StandardSchema;
   /**

@@ -45,9 +45,6 @@ const SORTS = {
 };
 
 const REFUSED = 'a refusal';
-const HARMLESS = expect.stringMatching(
-  /^\{ name: "[^"]+", up: \(record\) => record, down: \(record\) => record \}$/,
-);
 
 /** The initial and the stored fields, the new initial fields, and the result. */
 type Deploy = [before: object, stored: object, after: object, expected: object | typeof REFUSED];
@@ -55,13 +52,11 @@ type Deploy = [before: object, stored: object, after: object, expected: object |
 const pairsOf = <T>(all: T[]) =>
   all.flatMap((one) => all.flatMap((other) => (one === other ? [] : [[one, other] as const])));
 
-/** Places for one value. An entry is complete between two that have a group in common. */
+/** Places for one value. An entry is complete between two at the top. */
 const PLACES = [
-  { groups: ['top', 'cents'], with: (value: number) => ({ cents: value }) },
-  { groups: ['top'], with: (value: number) => ({ total: value }) },
-  { groups: ['cents'], with: (value: number) => ({ balance: { cents: value } }) },
-  { groups: ['cents'], with: (value: number) => ({ account: { euro: { cents: value } } }) },
-  { groups: [] as string[], with: (value: number) => ({ count: 0, sum: value }) },
+  { isTop: true, with: (value: number) => ({ cents: value }) },
+  { isTop: true, with: (value: number) => ({ total: value }) },
+  { isTop: false, with: (value: number) => ({ balance: { cents: value } }) },
 ];
 
 const VALUES = [
@@ -74,7 +69,7 @@ const VALUES = [
 
 const DEPLOYS: Deploy[] = [
   ...pairsOf(PLACES).map(([from, to]): Deploy => {
-    const isCertain = from.groups.some((group) => to.groups.includes(group));
+    const isCertain = from.isTop && to.isTop;
     return [from.with(0), from.with(500), to.with(0), isCertain ? to.with(500) : REFUSED];
   }),
   ...pairsOf(VALUES)
@@ -84,13 +79,28 @@ const DEPLOYS: Deploy[] = [
       return [{ value: from.initial }, { value: from.stored }, { value: to.initial }, expected];
     }),
   [{ cents: null }, { cents: '500' }, { cents: 0 }, { cents: 500 }],
+  [{ items: null }, {}, { items: [] }, { items: [] }],
+  [{ last: { items: null } }, {}, { last: { items: [1] } }, { last: { items: [1] } }],
+  [{ since: null }, {}, { since: new Date(0) }, REFUSED],
+  [{ since: null }, { since: 5 }, { startedAt: null }, { startedAt: 5 }],
+  [{}, { since: 5 }, { startedAt: undefined }, { startedAt: 5 }],
+  [{}, { 'a.b': 5 }, { total: 0 }, { total: 5 }],
+  [{}, { since: '5' }, { since: 0 }, { since: 5 }],
+  [
+    { sum: { cents: 0 } },
+    { sum: { cents: 5 } },
+    { sum: { total: 0 }, tip: 1 },
+    { sum: { total: 5 }, tip: 1 },
+  ],
+  [{ sum: { cents: 0 } }, { sum: { cents: 5 } }, { all: { total: 0 } }, REFUSED],
+  [{ cents: 0 }, { cents: 5 }, { count: 0, sum: 0 }, REFUSED],
   [{ zip: '' }, { zip: '007' }, { zip: 0 }, REFUSED],
   [{ cents: '0' }, { cents: '500' }, { total: 0 }, REFUSED],
   [{ debit: 0, credit: 0 }, { debit: 7, credit: 500 }, { totalCredit: 0, totalDebit: 0 }, REFUSED],
   [{ sum: { cents: '0' } }, { sum: { cents: '500' } }, { sum: { cents: 0 } }, { sum: { cents: 500 } }],
 ];
 
-describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
+describe.each(Object.entries(SORTS))('%s', (sort, { define }) => {
   async function start(initial: object) {
     const Wallet: any = define(initial, []);
     const { run, serve, api, service } = await startKinds(Wallet);
@@ -99,6 +109,7 @@ describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
       serve(`s${++replicas}`, [define(next, upgrades) as any]);
     return {
       add,
+      stop: () => run(running.stop()),
       async deploy(next: object, upgrades?: unknown[]) {
         await run(running.stop());
         running = await add(next, upgrades);
@@ -113,11 +124,14 @@ describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
         await run(api.actor(Wallet, id).send({ type: 'change' } as never));
         return JSON.parse(result);
       },
-      /** Leaves the definition as Troupe 0.11 does. */
-      async forgetFields() {
+      /** Leaves the definition as an earlier release of Troupe does. */
+      async writtenBy(writer: string) {
+        if (writer === 'this release') return;
         const name = 'wallets.actors.troupe.dev';
         const { metadata } = await run(api.get('customresourcedefinitions', name));
-        const { fields: _fields, ...checked } = JSON.parse(metadata.annotations![CHECKED_RELEASE]!);
+        const checked = JSON.parse(metadata.annotations![CHECKED_RELEASE]!);
+        const { sources: _sources, isChecked: _isChecked, ...fields } = checked.fields;
+        checked.fields = writer === '0.12' ? fields : undefined;
         const annotations = { [CHECKED_RELEASE]: JSON.stringify(checked) };
         await run(api.patch('customresourcedefinitions', name, { metadata: { annotations } }));
       },
@@ -139,11 +153,12 @@ describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
   test.each(DEPLOYS)(
     'from %j with %j to %j, the printed entry gives %j',
     async (before, stored, after, expected) => {
+      // A child machine's initial value is not printed.
+      if (sort === 'child machine' && JSON.stringify(after).includes('items')) expected = REFUSED;
       const { apply, deploy } = await start(before);
       await apply((data) => Object.assign(data, stored));
       const entries = entriesIn(await deploy(after).catch((error) => error));
-      expect(entries).toHaveLength(1);
-      const result = (async () => deploy(after, entries.map(pasted)).then(() => apply()))();
+      const result = (async () => deploy(after, [pasted(entries[0]!)]).then(() => apply()))();
       if (expected === REFUSED) await expect(result).rejects.toThrow('still has the placeholder TODO_VALUE');
       else expect(await result).toEqual(expected);
     },
@@ -161,15 +176,22 @@ describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
     const { apply, deploy } = await start({ cents: 0 });
     await apply((data) => Object.assign(data, { cents: 500 }));
     const [entry] = entriesIn(await deploy({ count: 0, total: 0 }).catch((error) => error));
-    const filled = entry!
-      .replace('count = TODO_VALUE', 'count = 0')
-      .replace(/([\w.]+)\.total = TODO_VALUE/, '$1.total = $1.cents');
-    await expect(async () => deploy({ count: 0, total: 0 }, [pasted(filled)])).rejects.toThrow(
-      'down still has',
-    );
-    const whole = filled.replace(/([\w.]+)\.cents = TODO_VALUE/, '$1.cents = $1.total');
-    await deploy({ count: 0, total: 0 }, [pasted(whole)]);
+    await deploy({ count: 0, total: 0 }, [pasted(entry!.replaceAll('TODO_VALUE', 'total'))]);
     expect(await apply()).toEqual({ count: 0, total: 500 });
+  });
+
+  test('one release drops a field and adds another, and the former one has its initial value meanwhile', async () => {
+    const { apply, add, stop } = await start({ isVip: true });
+    await apply();
+    const [, drop] = entriesIn(await add({ tags: [] }).catch((error) => error));
+    const next = await add({ tags: [] }, [pasted(drop!)]);
+    const ids = ['ada', 'bob', 'eve', 'joe', 'kim', 'lee'];
+    const seen = [];
+    for (const id of ids) seen.push(await apply(undefined, id));
+    expect(seen).toContainEqual({ tags: [] });
+    next.crash();
+    for (const id of ids) expect(await apply(undefined, id)).toMatchObject({ isVip: true });
+    await stop();
   });
 
   test('a release whose `down` throws is refused', async () => {
@@ -179,55 +201,57 @@ describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
     await expect(deploy({ cents: 0 }, [upgrade])).rejects.toThrow(/`down` .* convert is not defined/);
   });
 
-  test.each([
-    [{ users: { root: 1 } }, { users: { admin: 1, ada: 2, root: 1 } }],
-    [
-      { users: {}, count: 0 },
-      { users: { admin: 1, ada: 2 }, count: 0 },
-    ],
-  ])('other initial entries, as in %j, get the harmless entry first', async (after, expected) => {
-    const { apply, deploy } = await start({ users: { admin: 1 } });
-    await apply((data) => Object.assign(data.users, { ada: 2 }));
-    const entries = entriesIn(await deploy(after).catch((error) => error));
-    expect(entries).toEqual([HARMLESS, expect.stringContaining('TODO_VALUE')]);
-    await deploy(after, [pasted(entries[0]!)]);
-    expect(await apply()).toEqual(expected);
-  });
-
-  test.each([
-    [{ cents: '0' }, { cents: 0 }, [HARMLESS]],
-    [{ tags: '' }, { tags: [] }, [HARMLESS]],
-    [{ cents: 0 }, { count: 0, total: 0 }, []],
-  ])(
-    'over a store of 0.11, %j to %j gets no conversion that is ready to paste',
-    async (before, after, ready) => {
-      const { apply, deploy, forgetFields } = await start(before);
-      await apply().then(forgetFields);
-      const entries = entriesIn(await deploy(after).catch((error) => error));
-      expect(entries).toEqual([...ready, expect.stringContaining('TODO_VALUE')]);
-    },
-  );
-
-  describe.each(['this release', '0.11'])('over a store of %s', (writer) => {
+  describe.each(['this release', '0.12', '0.11'])('over a store of %s', (writer) => {
     test('an unchanged program starts, although an actor has other fields and types', async () => {
       const initial = { cents: 0, coupon: false, paid: 0, owner: null, users: { guest: 0 } };
-      const { apply, deploy, forgetFields } = await start(initial);
+      const { apply, deploy, writtenBy } = await start(initial);
       const odd = { cents: 'many', coupon: 'TEA', paid: { at: 3 }, owner: 7, users: { ada: 500 }, extra: 1 };
       await apply((data) => Object.assign(data, odd));
-      if (writer === '0.11') await forgetFields();
+      await writtenBy(writer);
       await deploy(initial);
       await deploy(initial);
       expect(await apply()).toEqual(odd);
     });
 
-    test('a release needs no upgrade to add fields, to remove some, or to fill a null', async () => {
-      const { apply, deploy, forgetFields } = await start({ cents: 0, old: 0, owner: null });
+    test('a release needs no upgrade to add fields, to keep one without a value, or to give a null its type', async () => {
+      const { apply, deploy, writtenBy } = await start({ cents: 0, old: 0, owner: null });
       await apply((data) => Object.assign(data, { cents: 500, owner: 'ada' }));
-      if (writer === '0.11') await forgetFields();
+      await writtenBy(writer);
       await deploy({ cents: 0, old: 0, owner: '', tip: 1 });
-      await deploy({ cents: 0, owner: '', tip: 1 });
+      await deploy({ cents: 0, old: undefined, owner: '', tip: 1 });
       expect(await apply()).toEqual({ cents: 500, old: 0, owner: 'ada', tip: 1 });
     });
+
+    test('a renaming is refused', async () => {
+      const { apply, deploy, writtenBy } = await start({ cents: 0 });
+      await apply();
+      await writtenBy(writer);
+      await expect(deploy({ total: 0 })).rejects.toThrow(/does not declare the field "(child\/)?cents"/);
+    });
+  });
+
+  test('a rollback keeps a field that the later release has only added, and a new release must declare it', async () => {
+    const { apply, deploy } = await start({ cents: 0 });
+    await deploy({ cents: 0, tip: 1 });
+    await apply();
+    await deploy({ cents: 0 });
+    expect(await apply()).toEqual({ cents: 0, tip: 1 });
+    await expect(deploy({ cents: 0, tax: 0 })).rejects.toThrow('as `tip: undefined`');
+  });
+
+  test('a rollback of a renaming is refused', async () => {
+    const { apply, deploy } = await start({ cents: 0 });
+    await deploy({ total: 0 });
+    await apply();
+    await expect(deploy({ cents: 0 })).rejects.toThrow('If it is now called "cents"');
+  });
+
+  test('a null is refused only where the initial value was one', async () => {
+    const { add, apply, deploy } = await start({ items: null, code: 0 });
+    await expect(add({ items: [], code: 0 })).rejects.toThrow('from null to array (running replicas');
+    await apply((data) => Object.assign(data, { items: [1], code: null }));
+    await deploy({ items: [], code: '' });
+    expect(await apply()).toEqual({ items: [1], code: null });
   });
 
   test('a new nested field gets its initial value, and a deleted one stays deleted', async () => {
@@ -238,7 +262,7 @@ describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
     expect(await apply()).toEqual({ stock: { coffee: 2 }, limits: { daily: { cents: 3 } } });
   });
 
-  test.each([[{}], [{ cents: null }]])(
+  test.each([[{ cents: undefined }], [{ cents: null }]])(
     'a release with %j does not hide a change of type',
     async (between) => {
       const { apply, deploy } = await start({ cents: '0' });
@@ -253,7 +277,7 @@ describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
     await apply();
     const upgrades = [renameStates({ up: { a: 'b' }, down: { b: 'a' } })];
     await expect(deploy({ sum: { cents: 0 }, tags: new Set() }, upgrades)).rejects.toThrow(
-      /sum" in place of "(child\/)?cents".*\n.*tags" has changed its type from array to Set/,
+      /declare the field "(child\/)?cents".*tags" has changed its type from array to Set/s,
     );
   });
 
@@ -276,6 +300,7 @@ describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
     const { add, deploy } = await start({ cents: 0 });
     await expect(add({ total: 0 })).rejects.toThrow('running replicas can still store it');
     await deploy({ total: 0 });
+    await add({});
   });
 });
 
@@ -311,5 +336,48 @@ test('a field that holds the whole input of a machine has no declared type', () 
     'child/next': '',
     'child/cents': 'number',
     'retried/input': '',
+  });
+});
+
+describe('a field that the initial value lacks', () => {
+  const handlers = (set: any): any => defineHandlers({ kind: 'Plan', state: {}, mutations: { set } });
+  const machine = (assignment: any, context: any = {}): any =>
+    defineKind({
+      kind: 'Plan',
+      machine: createMachine({ context, on: { set: { actions: assign(assignment) } } }),
+    });
+
+  async function redeploy(before: any, ...later: any[]) {
+    const { run, serve, api, service } = await startKinds(before);
+    await run(api.actor(before, 'ada').send({ type: 'set' } as never));
+    let running = service;
+    for (const [at, next] of later.entries()) {
+      await run(running.stop());
+      running = await serve(`n${at}`, [next]);
+    }
+    return 'started';
+  }
+
+  test.each([
+    [
+      handlers(({ state }: any) => Object.assign(state, { since: 1 })),
+      handlers(({ state }: any) => state.startedAt),
+    ],
+    [machine(() => ({ since: 1 })), machine(() => ({ startedAt: 1 }))],
+    [machine({ since: 1 }), machine({ startedAt: 1 })],
+  ])('is refused once the text of a function changes (%#)', async (before, after) => {
+    await expect(redeploy(before, before, after)).rejects.toThrow('does not declare the field "since"');
+  });
+
+  test('is accepted if only values differ, or if the context copies its input', async () => {
+    const withList = (list: number[]) => machine({ since: list.length }, { list });
+    expect(await redeploy(withList([]), withList([1]))).toBe('started');
+    const copy = ({ input }: any) => ({ ...input });
+    expect(await redeploy(machine({ since: 1 }, copy), machine({ since: 1, tip: 1 }, copy))).toBe('started');
+  });
+
+  test('is refused if an initial value replaces its `undefined`', async () => {
+    const before = machine({}, { items: undefined });
+    await expect(redeploy(before, machine({}, { items: [] }))).rejects.toThrow('items ??= [];');
   });
 });

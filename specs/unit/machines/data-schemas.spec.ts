@@ -174,6 +174,44 @@ describe.each(Object.entries(SORTS))('a %s', (sort, define) => {
     expect(await call('read')).toEqual({ cents: 5, tip: 1 });
   });
 
+  const optional = z.number().optional();
+  test.each<[z.ZodType, object, z.ZodType, string]>([
+    [item.extend({ since: optional }), { since: 1 }, item.extend({ startedAt: optional }), 'add it to `'],
+    [
+      item.extend({ all: z.array(item).optional() }),
+      { all: [{ cents: 1 }] },
+      item.extend({ all: z.array(z.number()).optional() }),
+      '.all[0] does not fit',
+    ],
+    [
+      item.extend({ last: item.nullish() }),
+      { last: { cents: 1 } },
+      item.extend({ last: z.object({ total: optional }).nullish() }),
+      '.last = TODO_VALUE',
+    ],
+  ])(
+    'is refused a release whose schema a stored actor does not fit (%#)',
+    async (before, data, after, text) => {
+      const { call, run, serve, service } = await start(before, { cents: 0 });
+      await call('set', data);
+      await run(service.stop());
+      seen = [];
+      await expect(serve('s2', [define(after, { cents: 0 })])).rejects.toThrow(text);
+      expect(seen).toEqual([]);
+    },
+  );
+
+  test('may change the initial type of a field that its schema allows, and cannot go back to a schema without a stored field', async () => {
+    const nullable = z.object({ cents: z.number().nullable() });
+    const { call, run, serve, service } = await start(nullable, { cents: null });
+    await call('set', {});
+    await run(service.stop());
+    const next = await serve('s2', [define(nullable.extend({ tip: optional }), { cents: 0 })]);
+    await call('set', { tip: 1 });
+    await run(next.stop());
+    await expect(serve('s3')).rejects.toThrow('.tip does not fit');
+  });
+
   describe('on an actor that does not fit a change which no digest shows', () => {
     async function startWithMisfit() {
       const all = await start(item, { cents: 0 });

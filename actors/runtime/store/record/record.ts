@@ -80,6 +80,8 @@ interface MachineFields {
     readonly declared?: readonly string[];
     /** The paths of the nested fields that the release declares and the actor lacks. */
     readonly deleted?: readonly string[];
+    /** The actor has a field that the release does not declare. */
+    readonly hasUndeclared?: true;
     /** The state value for selectors, since a rolling update stores `value` with the former release's names. */
     readonly state?: unknown;
   };

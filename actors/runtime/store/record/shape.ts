@@ -24,6 +24,7 @@ export interface Shape {
   readonly version?: number;
   readonly hasSpec?: boolean;
   readonly hasDeferred?: boolean;
+  readonly hasUndeclared?: true;
   /** The record has the cause of its machine's failure. */
   readonly hasFailure?: true;
   /** Absent if only the record itself can tell what an upgrade does. */

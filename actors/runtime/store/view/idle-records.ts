@@ -195,6 +195,14 @@ export class IdleRecords {
     return { loaded: load(), stopKeeping };
   }
 
+  /** @internal True if the kind has a record. It also reads a kind that the view does not get. */
+  async hasRecords(plural: string): Promise<boolean> {
+    for (const _entry of this.view.all(plural)) return true;
+    for await (const { operation } of this.options?.scan(`${plural}.>`, this.view.stopped) ?? [])
+      if (operation === 'put') return true;
+    return false;
+  }
+
   /** Every record of the kind, without keeping the omitted ones. One that is written meanwhile may be skipped. */
   async *records(plural: string, signal = this.view.stopped): AsyncGenerator<ViewEntry> {
     const isWhole = this.isWhole(plural);
