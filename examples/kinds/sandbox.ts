@@ -19,6 +19,7 @@ const machine = setup({
   actions: { createPod: effect(), deletePod: effect() },
   delays: { idle: 600_000 },
 }).createMachine({
+  context: { problem: undefined },
   initial: 'creating',
   on: {
     'related.changed': [
