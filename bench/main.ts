@@ -23,6 +23,7 @@ import { replicaScaling } from './replica-scaling.ts';
 import { versusRestate } from './restate/index.ts';
 import { copyMemory, versusDockerode } from './sandbox.ts';
 import { hostScaling } from './scaling.ts';
+import { schemaCommits, schemaStart } from './schemas.ts';
 import { simCheck } from './sim-check.ts';
 import { simNats } from './sim-nats.ts';
 import { snapshotPause } from './snapshot-pause.ts';
@@ -56,6 +57,8 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   'image-import': imageImport,
   'image-release': imageRelease,
   'idle-actors': idleActors,
+  'schema-commits': schemaCommits,
+  'schema-start': schemaStart,
   bulk,
   ageing: () => ageing(1),
   'ageing-replicated': () => ageing(3),

@@ -11,12 +11,13 @@ import { Score } from './restate/counter-mutations.ts';
 import { Order } from './restate/order-machine.ts';
 import { Page } from './restate/page-machine.ts';
 import { SHORT_HISTORY } from './retention.ts';
+import type { SCHEMA_KINDS } from './schema-kinds.ts';
 
 const KINDS = { Cart, Chat, Counter, Order, Page, Score, Tally };
 
 export interface ReplicaOptions {
   readonly name: string;
-  readonly kinds: readonly (keyof typeof KINDS)[];
+  readonly kinds: readonly (keyof typeof KINDS | keyof typeof SCHEMA_KINDS)[];
   /** Also serves the actors over HTTP on this port of loopback. */
   readonly port?: number;
 }
@@ -57,11 +58,14 @@ const READINGS = {
 process.once('disconnect', () => process.exit(1));
 const { kinds, port, ...names } = JSON.parse(process.argv[2]!) as ReplicaOptions;
 const nats = JSON.parse(process.env.BENCH_TARGET!);
+// The other benchmarks do not load zod.
+const hasSchemas = kinds.some((kind) => !(kind in KINDS));
+const all = { ...KINDS, ...(hasSchemas && (await import('./schema-kinds.ts')).SCHEMA_KINDS) };
 const app = await serve({
   ...names,
   nats,
   historyRetention: SHORT_HISTORY,
-  kinds: kinds.map((kind) => KINDS[kind]),
+  kinds: kinds.map((kind) => all[kind]!),
 });
 if (port) {
   const listener = toNodeListener(app.handler({ authorize: ({ headers }) => headers.has('host') }));
