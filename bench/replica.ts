@@ -11,7 +11,7 @@ import { Score } from './restate/counter-mutations.ts';
 import { Order } from './restate/order-machine.ts';
 import { Page } from './restate/page-machine.ts';
 import { SHORT_HISTORY } from './retention.ts';
-import type { SCHEMA_KINDS } from './schema-kinds.ts';
+import type { SCHEMA_KINDS } from './schema-machine.ts';
 
 const KINDS = { Cart, Chat, Counter, Order, Page, Score, Tally };
 
@@ -60,7 +60,7 @@ const { kinds, port, ...names } = JSON.parse(process.argv[2]!) as ReplicaOptions
 const nats = JSON.parse(process.env.BENCH_TARGET!);
 // The other benchmarks do not load zod.
 const hasSchemas = kinds.some((kind) => !(kind in KINDS));
-const all = { ...KINDS, ...(hasSchemas && (await import('./schema-kinds.ts')).SCHEMA_KINDS) };
+const all = { ...KINDS, ...(hasSchemas && (await import('./schema-machine.ts')).SCHEMA_KINDS) };
 const app = await serve({
   ...names,
   nats,

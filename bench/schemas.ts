@@ -3,7 +3,7 @@ import { clientOf } from '../client/index.ts';
 import { inParallel } from '../messaging/parallel.ts';
 import { type Figure, quantile, scaled } from './figures.ts';
 import { cpuSeconds } from './process-usage.ts';
-import { SCHEMA_KINDS } from './schema-kinds.ts';
+import { SCHEMA_KINDS } from './schema-machine.ts';
 import { createOriginals, storeCopies, untilIndexed } from './stored-carts.ts';
 import { CLUSTER, openTestbed, readReplica, terminateChild } from './testbed.ts';
 
@@ -43,7 +43,7 @@ export async function* schemaCommits(): AsyncIterable<Figure> {
   }
 }
 
-/** `schema-start`: a release that checks every actor against its schema. Baseline: its next start, which checks none. */
+/** `schema-start`: a release that checks every actor against its schema. Baseline: its next start. */
 export async function* schemaStart(): AsyncIterable<Figure> {
   await using testbed = await openTestbed({ newerServer: true });
   const world = await testbed.connect('load');

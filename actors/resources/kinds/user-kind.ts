@@ -86,13 +86,8 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
   const layout = spec ? SPEC_LAYOUT : PLAIN_LAYOUT;
   const lifecycle = lifecycleOf(options as Parameters<typeof lifecycleOf>[0], refuse);
   const dataSchema = dataSchemaOf(options, handlers, refuse);
-  const { release, source, fields } = releaseOf(
-    options,
-    prepared.stepper.charts,
-    lifecycle,
-    dataSchema,
-    handlers,
-  );
+  const { charts } = prepared.stepper;
+  const { release, source, fields } = releaseOf(options, charts, lifecycle, dataSchema, handlers);
   return {
     schema: withQueries(schemaFor(options, crd), options),
     ...prepared,
@@ -101,13 +96,13 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
     fields,
     dataSchema,
     dataUse: dataUseOf(options, release),
-    announced: announcedRelease(options, crd, prepared.stepper.charts, release),
+    announced: announcedRelease(options, crd, charts, release),
     layout,
     isPlain: !spec,
     decodeEvent: eventDecoderFor(options),
     initialSpec: initialSpecFor(options, refuse),
     lifecycle,
-    invocations: invocationLimitsOf(options, prepared.stepper.charts, refuse),
+    invocations: invocationLimitsOf(options, charts, refuse),
     // The commit has stored the deletion as a timer, so nothing is left to do.
     effects: { [DELETE_SELF]: async () => undefined, ...Object.fromEntries(effects) },
     status: statusFor(options, layout, dataSchema),
