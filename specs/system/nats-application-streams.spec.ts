@@ -1,7 +1,7 @@
 // What the clients and the `nats` command do to the application account's streams, with each kind of credential.
 import { randomBytes } from 'node:crypto';
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
-import { Kvm } from '@nats-io/kv';
+import { type KV, Kvm } from '@nats-io/kv';
 import { createInbox, type NatsConnection } from '@nats-io/transport-node';
 import { podInbox, podPermissions } from '../../actors/access/service-account/pod-identity.ts';
 import { ADMINISTRATOR_INBOX } from '../../messaging/application-account.ts';
@@ -96,7 +96,10 @@ describe.each([
     async (way) => {
       await Promise.all([createBucket(way), createBucket('other')]);
       const client = await nats[way]({ buckets: [way], readOnlyBuckets: ['other'] });
-      const bucket = await bucketOf(client, way);
+      // The library's type lacks this method.
+      const bucket = (await bucketOf(client, way)) as KV & {
+        purgeDeletes(olderMs?: number): Promise<unknown>;
+      };
       for (const key of ['a', 'b.c', 'kept']) await bucket.put(key, '1');
       for (const key of ['a', 'b.c']) await bucket.delete(key);
       await bucket.purgeDeletes();

@@ -17,7 +17,7 @@ async function replicas(count: number) {
   const core = new Semaphore(1);
   const signer = {
     id: () => 'key',
-    async sign(user: { keyName: string; expiresAt: number }) {
+    async sign(user: { keyName: string; expiresAt?: number }) {
       if (state.signMs > 0) await core.run(() => clock.sleep(state.signMs));
       state.signed += 1;
       return { publicKey: user.keyName, creds: `expires ${user.expiresAt}` };
