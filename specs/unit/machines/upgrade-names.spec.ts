@@ -162,7 +162,7 @@ test('a field that `down` has dropped does not count as deleted by the actor', (
   });
   const context = { state: { total: 1, tip: 5 }, fields: ['total', 'coupon', 'tip'] };
   const record: any = { object: {}, actor: { context } };
-  const { up, down } = keepingValues(entry, 0, true);
+  const { up, down } = keepingValues(entry, 0, () => ({ initial: { total: 0, coupon: '', tip: 0 } }) as any);
   expect(down(record).actor.context.fields).toEqual(['total', 'coupon']);
   expect(up(down(record)).actor.context).toEqual(context);
   expect(keepingValues(entry, 0).down(record).actor.context.fields).toEqual(context.fields);
