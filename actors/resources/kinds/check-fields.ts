@@ -131,6 +131,7 @@ async function storedProblems(definition: DurableDefinition, changes: Changes, {
     const problems = orElse([], () =>
       problemsOf(upgradeRecord(record, definition, key), definition, changes, world.clock.now()),
     );
+    if (problems.length === 0) continue;
     for (const [id, problem] of new Map(problems.map((one) => [`${one.field.path} ${one.from}`, one]))) {
       const finding = found.get(id) ?? { problem, key, count: 0 };
       finding.count += 1;

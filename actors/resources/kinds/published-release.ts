@@ -127,14 +127,13 @@ export function methodsDigest({ handlers }: Pick<StartedRelease, 'handlers'>): s
 /** Compares a release with the one that started last. A `returning` one has started before that. */
 export function standingOf(
   definition: DurableDefinition,
-  { fields, version }: CheckedRelease,
+  { fields }: CheckedRelease,
 ): 'unchanged' | 'returning' | 'new' {
   if (fields?.sources?.at(-1) === definition.source()) return 'unchanged';
   if (fields?.sources) return fields.sources.includes(definition.source()) ? 'returning' : 'new';
   // COMPAT(0.12.0): it publishes no source digest, and has no schemas.
   const { types } = definition.fields();
-  const isSame = version === newestVersion(definition) && sameJson(fields?.types ?? types, types);
-  return isSame && !definition.dataSchema ? 'unchanged' : 'new';
+  return sameJson(fields?.types ?? types, types) && !definition.dataSchema ? 'unchanged' : 'new';
 }
 
 function publishedFields(definition: DurableDefinition, last?: CheckedRelease): PublishedFields {

@@ -222,6 +222,15 @@ describe.each(Object.entries(SORTS))('%s', (sort, { define }) => {
       expect(await apply()).toEqual({ cents: 500, old: 0, owner: 'ada', tip: 1 });
     });
 
+    test('an undeclared field refuses a new upgrade only if the functions can be compared', async () => {
+      const { apply, deploy, writtenBy } = await start({ cents: 0 });
+      await apply((data) => Object.assign(data, { since: 1 }));
+      await writtenBy(writer);
+      const upgrade = pasted('{ name: "none", up: (record) => record, down: (record) => record }');
+      const result = await deploy({ cents: 0 }, [upgrade]).catch(({ code }) => code);
+      expect(result).toBe(writer === 'this release' ? 'INVALID' : undefined);
+    });
+
     test('a renaming is refused', async () => {
       const { apply, deploy, writtenBy } = await start({ cents: 0 });
       await apply();
