@@ -1,4 +1,5 @@
 // An agent has its proxy drain a pod before the pod's containers stop.
+import type { ManagedAgent } from '../../../../actors/node/agent/agent-handle.ts';
 import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 async function running(limits = {}) {
@@ -36,6 +37,6 @@ test('the Kubernetes profile omits the drain', async () => {
 
 test('a node that shuts down drains its pods', async () => {
   const { clock, agent, pod, drain } = await running();
-  await clock.until(agent.suspend('regular'));
+  await clock.until((agent as ManagedAgent).suspend('regular'));
   expect(drain.mock.calls).toEqual([[pod.metadata.uid, { withinMs: 3_000 }]]);
 });
