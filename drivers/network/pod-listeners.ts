@@ -5,7 +5,7 @@ import { networkInterfaces } from 'node:os';
 import { orElse } from '../../schemas/errors.ts';
 import { contains } from '../../schemas/ipv4-range.ts';
 import { gatewayAddress } from '../../schemas/pod-gateway.ts';
-import { refuse } from './nats-isolation/refusal.ts';
+import { MAX_REFUSED, refuse } from './nats-isolation/refusal.ts';
 
 const MAX_CONNECTIONS = 4_096;
 const MAX_POD_CONNECTIONS = 256;
@@ -42,7 +42,7 @@ export class PodListeners {
 
   private async listen(podCIDR: string, port: number, serve: Serve): Promise<void> {
     const server = createServer({ noDelay: true }, (socket) => this.accept(socket, podCIDR, serve));
-    server.maxConnections = MAX_CONNECTIONS;
+    server.maxConnections = MAX_CONNECTIONS + MAX_REFUSED;
     const address = { host: gatewayAddress(podCIDR), port, signal: this.signal };
     await once(server.listen(address), 'listening', { signal: this.signal });
     server.on('error', () => {});

@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { createAccount, createUser, encodeUser, fmtCreds } from '@nats-io/jwt';
-import { deferred, type Msg } from '@nats-io/transport-node';
+import { connect, deferred, type Msg } from '@nats-io/transport-node';
 import {
   NatsProxyProcess,
   natsProxyProcesses,
@@ -126,6 +126,17 @@ test('a pod finishes its requests before it stops, and before a new proxy replac
   } finally {
     Object.defineProperty(process, 'version', { value: version });
     await nats.stop();
+  }
+});
+
+test("a pod's 257th connection fails with the limit", async () => {
+  const { servers } = await newAgent().isolate('a', await credentialFor({}));
+  const sockets = Array.from({ length: 256 }, () => createConnection(PROXY_PORT, `${network}.1`));
+  try {
+    await Promise.all(sockets.map((socket) => once(socket, 'data')));
+    await expect(connect({ servers: [...servers] })).rejects.toThrow('a pod may have 256 connections');
+  } finally {
+    for (const socket of sockets) socket.destroy();
   }
 });
 
