@@ -11,6 +11,7 @@ import type { dialServer, Servers, Upstream } from './upstream.ts';
 const HEAD_START_MS = 500;
 /** nats.js waits 20 s for a frozen server, and should get the reason before it gives up. */
 const DIAL_MS = 18_000;
+const REDIAL_MS = 250;
 /** For the search of a `ServerWatch`, which repeats it. */
 const SEARCH_MS = 3_000;
 /** Listing a computer's addresses takes milliseconds if it has many pods. */
@@ -57,11 +58,23 @@ export class ServerPool {
       this.announced = info.connect_urls.map((one) => scheme + one);
   }
 
-  /** Prefers a server on this computer, and then the one that responded last. A string is the failure. */
+  /**
+   * Prefers a server on this computer, and then the one that responded last. A string is the failure.
+   *
+   * It waits for a server that is down, because nats.js makes its next attempt only 20 s after a refused one.
+   */
   async dial(signal: AbortSignal): Promise<Upstream | string> {
-    const upstream = await this.race(this.ranked(), DIAL_MS, signal);
-    if (!signal.aborted) this.failure = typeof upstream === 'string' ? upstream : undefined;
-    return upstream;
+    const { clock } = this.options;
+    const endsMs = clock.monotonic() + DIAL_MS;
+    // Not retry(): the attempts share one time limit, and the last failure is a result.
+    for (;;) {
+      const upstream = await this.race(this.ranked(), endsMs - clock.monotonic(), signal);
+      if (signal.aborted) return upstream;
+      this.failure = typeof upstream === 'string' ? upstream : undefined;
+      if (this.failure === undefined || this.failure.includes('certificate')) return upstream;
+      await clock.sleep(Math.min(REDIAL_MS, endsMs - clock.monotonic()), signal);
+      if (signal.aborted || endsMs - clock.monotonic() < REDIAL_MS) return upstream;
+    }
   }
 
   watchOf({ url, info }: Upstream): ServerWatch {
@@ -104,7 +117,7 @@ export class ServerPool {
     const { target, expected } = this;
     const ended = new AbortController();
     const deadline = clock.after(withinMs, () => ended.abort(new Error('the server does not respond')));
-    signal?.addEventListener('abort', () => ended.abort());
+    signal?.addEventListener('abort', () => ended.abort(), { signal: ended.signal });
     const failures: string[] = [];
     let winner: Upstream | undefined;
     const attempt = async (url: string) => {
@@ -128,6 +141,7 @@ export class ServerPool {
     }
     await Promise.all(attempts);
     deadline.cancel();
+    ended.abort();
     if (!winner) return `the node cannot reach NATS: ${failures.join('; ')}`;
     this.lastReached = winner.url;
     return winner;

@@ -36,7 +36,7 @@ describe('the choice', () => {
   });
 
   test('a server that another has announced, or that the node expects, is tried too', async () => {
-    const { connect, open, proxy, servers, urls } = memoryProxy([A, B, C], 1);
+    const { clock, connect, open, proxy, servers, urls } = memoryProxy([A, B, C], 1);
     servers[0]!.info.connect_urls = [`${B}:4222`];
     await connect();
     servers[0]!.state = 'down';
@@ -47,8 +47,46 @@ describe('the choice', () => {
     expect((await connect()).id).toBe(C);
     for (const url of [urls[2]!, urls[0]!]) proxy.setServers({ servers: [url] });
     const { pod, served } = open();
-    await served;
+    await clock.until(served);
     expect(pod.text).toContain('cannot reach NATS');
+  });
+
+  test('a client waits without a greeting for a server that restarts', async () => {
+    const { clock, connect, open, proxy, servers } = memoryProxy([A]);
+    (await connect()).server.send(null);
+    servers[0]!.state = 'down';
+    const { pod, served } = open();
+    await clock.advance(2_100);
+    expect([pod.text, proxy.trafficOf('pod')!.lost!.reason]).toEqual([
+      '',
+      expect.stringContaining('ECONNREFUSED'),
+    ]);
+    servers[0]!.state = 'up';
+    await clock.until(served);
+    expect([pod.text, clock.monotonic()]).toEqual([`INFO ${JSON.stringify(servers[0]!.info)}\r\n`, 2_250]);
+  });
+
+  test.each([
+    ['connect ECONNREFUSED', 18_000],
+    ['unable to verify the first certificate', 0],
+  ])('"%s" reaches the client after %d ms', async (reason, ms) => {
+    const { clock, open, proxy, servers, urls } = memoryProxy([A]);
+    proxy.setServers({ servers: urls });
+    servers[0]!.dial = () => Promise.reject(new Error(reason));
+    const { pod, served } = open();
+    await clock.until(served);
+    expect([pod.text, clock.monotonic()]).toEqual([expect.stringContaining(reason), ms]);
+  });
+
+  test('the wait for a server that is down ends with its client', async () => {
+    const { clock, open, proxy, servers, urls } = memoryProxy([A]);
+    proxy.setServers({ servers: urls });
+    servers[0]!.state = 'down';
+    const { pod, served } = open();
+    await clock.advance(300);
+    pod.socket.destroy();
+    await clock.until(served);
+    expect([clock.monotonic(), servers[0]!.dials]).toEqual([300, 2]);
   });
 
   test('without a server, a client gets the last greeting and the cause', async () => {
