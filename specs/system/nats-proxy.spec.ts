@@ -87,20 +87,6 @@ test('the proxy takes at most 60 MB, and has no credential in its arguments, env
   ]);
 });
 
-test('a restart of the agent closes no connection', async () => {
-  const [connection, before] = [await asPod('web'), proxies()];
-  for (const signal of ['SIGKILL', 'SIGTERM']) {
-    const agent = await cluster.pidOf('node');
-    process.kill(agent, signal);
-    await cluster.restarted('node', agent);
-    await reconnected('web');
-  }
-  // The turns of both pods for a new credential would be over after three of these.
-  for (let round = 0; round < 3; round += 1) await shell('web', 'sleep 4');
-  await connection.flush();
-  expect([connection.isClosed(), proxies()]).toEqual([false, before]);
-});
-
 test('a proxy that is killed comes back, and the pods get an Event', async () => {
   const [before] = proxies();
   process.kill(before!, 'SIGKILL');

@@ -1,4 +1,5 @@
-// The C client, with its default options, keeps serving in real pods while their credentials are replaced.
+// The C client, with its default options, keeps serving in exempt pods while their credentials are replaced.
+// nats-plain.spec.ts has the isolated pods.
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { type AddressInfo, createConnection, createServer } from 'node:net';
@@ -29,7 +30,7 @@ const shell = async (pod: string, script: string) =>
 beforeAll(async () => {
   directory = mkdtempSync('/tmp/troupe-renewal-');
   cluster = await startRealCluster({ runtime: 'containerd' });
-  const flags = ['--publish', 'relayed,proxied,onhost', '--nats', join(directory, 'caller')];
+  const flags = ['--publish', 'relayed,onhost', '--nats', join(directory, 'caller')];
   const { stdout } = await cluster.troupe('credential', 'create', 'caller', ...flags);
   const { url, creds, inbox_prefix } = JSON.parse(readFileSync(stdout.trim(), 'utf8'));
   server = url;
@@ -44,18 +45,17 @@ afterAll(async () => {
 });
 
 test.concurrent.each([
-  ['relayed', { isolated: 'false' }, {}],
-  ['proxied', {}, {}],
-  ['onhost', { isolated: 'false' }, { hostNetwork: true }],
-])('%s replicas take turns for more access, less access and a renewal', async (name, values, more) => {
+  ['relayed', {}],
+  ['onhost', { hostNetwork: true }],
+])('%s replicas take turns for more access, less access and a renewal', async (name, more) => {
   const { change, reconnected } = await startResponders(
     cluster,
     directory,
     name,
-    { lifetime: '60s', ...values },
+    { lifetime: '60s', isolated: 'false' },
     more,
   );
-  // This process is on the host network too. An isolated pod's credential works only at the proxy.
+  // This process is on the host network too.
   const url = name === 'relayed' ? server : await shell(`${name}-1`, 'echo -n $NATS_URL');
   const copyCredential = async () => dial(url, await shell(`${name}-1`, 'cat $NATS_CREDS'));
   const first = await copyCredential();
@@ -63,11 +63,11 @@ test.concurrent.each([
   expect(await reconnected(1)).toEqual(ONE_AT_A_TIME);
   const wider = await copyCredential();
   await change({});
-  // The proxy knows the copies as the pod's connections, and closes them in its turns, before any revocation.
-  const ends = name === 'proxied' ? ['undefined', true] : [expect.stringMatching(/revoked/i), false];
-  expect([String(await wider.closed()), first.isClosed()]).toEqual(ends);
-  // Only the credentials of an exempt account expire.
-  expect(await reconnected(name === 'proxied' ? 2 : 3)).toEqual(ONE_AT_A_TIME);
+  expect([String(await wider.closed()), first.isClosed()]).toEqual([
+    expect.stringMatching(/revoked/i),
+    false,
+  ]);
+  expect(await reconnected(3)).toEqual(ONE_AT_A_TIME);
   await until(`${name} replies`, () => caller.request(name).catch(() => undefined));
 });
 

@@ -1,7 +1,7 @@
 // The machines of a lab, switched on with nothing installed or started, for specs that run a user's commands on them.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createLab } from '../../../lab/machines/creation.ts';
-import { labPaths, namespaceOf } from '../../../lab/machines/plan.ts';
+import { labPaths, namespaceOf, uplinkAddress } from '../../../lab/machines/plan.ts';
 import { enterMachineCommand, powerOn } from '../../../lab/machines/power.ts';
 import { removeLab } from '../../../lab/machines/removal.ts';
 import { connectMachine } from '../../../lab/machines/switch.ts';
@@ -12,6 +12,8 @@ import { Machine } from './machine.ts';
 export interface BareMachines {
   /** `n1`, `n2` and so on. This process reaches their addresses. */
   readonly machines: readonly Machine[];
+  /** The address at which they reach this computer. */
+  readonly uplink: string;
   /** Resolves to a description of each leftover. */
   remove(): Promise<string[]>;
 }
@@ -30,6 +32,7 @@ export async function startBareMachines(nodes: number): Promise<BareMachines> {
   const folders = machines.map((machine) => machine.directory);
   return {
     machines,
+    uplink: uplinkAddress(plan),
     async remove() {
       await removeLab({ name, directory, clock });
       rmSync(directory, { recursive: true, force: true });
