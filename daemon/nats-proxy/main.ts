@@ -15,11 +15,14 @@ import { collectStreamBuffers } from '../heap.ts';
 
 /** Each read leaves a buffer, which only a collection frees. */
 const COLLECTION_BYTES = 2 * 2 ** 20;
+const REFUSAL_NOTICE_MS = 10_000;
 
 const [, podCIDR, port, socketPath] = process.argv.slice(2) as [string, string, string, string];
 const proxy = new IsolationProxy();
 const listeners = new PodListeners();
 const agents = new Set<Socket>();
+/** The addresses whose refusal was reported within `REFUSAL_NOTICE_MS`. */
+const refused = new Set<string>();
 
 const calls: ProxyCalls = {
   admit: (uid, credential) => proxy.admit(uid, credential),
@@ -32,9 +35,17 @@ const calls: ProxyCalls = {
   traffic: () => [...proxy.traffic()],
 };
 
-proxy.onSubscribed = (uid) => {
+function notify(text: string): void {
   // An agent that does not read must not fill this process' memory. While a gate is closed, it also polls.
-  for (const agent of agents) if (!agent.writableNeedDrain) agent.write(`!${uid}\n`);
+  for (const agent of agents) if (!agent.writableNeedDrain) agent.write(`!${text}\n`);
+}
+
+proxy.onSubscribed = notify;
+proxy.onRefusal = listeners.onRefusal = (source, reason) => {
+  if (refused.has(source)) return;
+  refused.add(source);
+  setTimeout(() => refused.delete(source), REFUSAL_NOTICE_MS);
+  notify(`${source} ${reason.replace(/\s+/g, ' ')}`);
 };
 
 /** An error of the parser would quote the line, which can have a credential, so nothing is thrown into the log. */

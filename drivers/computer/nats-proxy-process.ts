@@ -134,10 +134,15 @@ export class NatsProxyProcess implements NodeProxy {
 
   /** A process of another version serves until this one has the credentials. */
   private async open(): Promise<DetachedConnection> {
-    const { signal, onSubscribed } = this.options;
+    const { signal, onSubscribed, onRefusal } = this.options;
     const args = [await this.options.podCIDR, String(PROXY_PORT)] as const;
     signal.throwIfAborted();
-    const target = { args, signal, onNotice: onSubscribed, onClose: () => this.idle.abort() };
+    const onNotice = (text: string) => {
+      const [first, ...words] = text.split(' ');
+      if (words.length === 0) onSubscribed(text);
+      else onRefusal({ source: first!, reason: words.join(' ') });
+    };
+    const target = { args, signal, onNotice, onClose: () => this.idle.abort() };
     const connection = await connectDetached(PROXY, this.options, target);
     try {
       // One pod's invalid credential fails only its own admission.

@@ -1,5 +1,5 @@
 // The messages between an agent and its node's NATS proxy, which is daemon/nats-proxy/main.ts. The proxy also sends
-// `!` and a pod's UID when that pod's subscriptions have changed.
+// `!` and a pod's UID when that pod's subscriptions have changed, and `!ADDRESS REASON` when it has refused a client.
 import type { PodCredential } from '../../schemas/protocols/nats-identity.ts';
 import type { PodDrain, PodTraffic } from '../../schemas/protocols/nats-traffic.ts';
 

@@ -4,7 +4,13 @@
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import type { ConnectedPod, NatsConnections, NatsRelay, ProxyRoute } from '../../actors/node/ports/proxy.ts';
+import type {
+  ConnectedPod,
+  NatsConnections,
+  NatsRefusal,
+  NatsRelay,
+  ProxyRoute,
+} from '../../actors/node/ports/proxy.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { gatewayAddress } from '../../schemas/pod-gateway.ts';
 import type { PodCredential } from '../../schemas/protocols/nats-identity.ts';
@@ -31,6 +37,7 @@ export interface ProxyTarget {
   /** Resolves when the bridge has its address. */
   readonly podCIDR: Promise<string>;
   readonly onSubscribed: (uid: string) => void;
+  readonly onRefusal: (refusal: NatsRefusal) => void;
   /** Called once for each outage and reason. */
   readonly onFailure: (reason: string) => void;
 }
@@ -63,12 +70,14 @@ export class RealNatsRelay implements NatsRelay {
   private readonly proxy: NodeProxy | undefined;
   private readonly subscribed = new Listeners<string>();
   private readonly failures = new Listeners<string>();
+  private readonly refusals = new Listeners<NatsRefusal>();
   private readonly routes = new Listeners<ProxyRoute>();
   private inspection:
     | { readonly key: string; readonly until: number; readonly done: Promise<void> }
     | undefined;
   readonly onSubscribed = this.subscribed.add;
   readonly onProxyFailure = this.failures.add;
+  readonly onRefusal = this.refusals.add;
   readonly onProxyRoute = this.routes.add;
   /** Called when the bridge has its address. */
   setPodCidr: (podCIDR: string) => void = () => {};
@@ -77,9 +86,14 @@ export class RealNatsRelay implements NatsRelay {
   constructor(options: RelayOptions) {
     this.options = options;
     this.relays = new PodListeners(options.signal);
+    this.relays.onRefusal = (source, reason) => this.refusals.call({ source, reason });
     if (!options.hasBridge) return;
     this.podCIDR = new Promise((resolve) => (this.setPodCidr = resolve));
-    const listeners = { onSubscribed: this.subscribed.call, onFailure: this.failures.call };
+    const listeners = {
+      onSubscribed: this.subscribed.call,
+      onFailure: this.failures.call,
+      onRefusal: this.refusals.call,
+    };
     this.proxy = options.proxyFor?.({ ...listeners, podCIDR: this.podCIDR });
   }
 

@@ -5,7 +5,7 @@ import { networkInterfaces } from 'node:os';
 import { orElse } from '../../schemas/errors.ts';
 import { contains } from '../../schemas/ipv4-range.ts';
 import { gatewayAddress } from '../../schemas/pod-gateway.ts';
-import { MAX_REFUSED, refuse } from './nats-isolation/refusal.ts';
+import { type OnRefusal, refuse } from './nats-isolation/refusal.ts';
 
 const MAX_CONNECTIONS = 4_096;
 const MAX_POD_CONNECTIONS = 256;
@@ -17,6 +17,7 @@ type Serve = (socket: Socket) => unknown;
 export class PodListeners {
   /** Open connections and their source addresses. */
   readonly sockets = new Map<Socket, string>();
+  onRefusal: OnRefusal = () => {};
   private readonly signal: AbortSignal | undefined;
   private readonly listeners = new Map<number, Promise<void>>();
 
@@ -42,7 +43,7 @@ export class PodListeners {
 
   private async listen(podCIDR: string, port: number, serve: Serve): Promise<void> {
     const server = createServer({ noDelay: true }, (socket) => this.accept(socket, podCIDR, serve));
-    server.maxConnections = MAX_CONNECTIONS + MAX_REFUSED;
+    server.maxConnections = MAX_CONNECTIONS;
     const address = { host: gatewayAddress(podCIDR), port, signal: this.signal };
     await once(server.listen(address), 'listening', { signal: this.signal });
     server.on('error', () => {});
@@ -56,7 +57,11 @@ export class PodListeners {
     if (!isOnThisNode(source, podCIDR)) return void socket.destroy();
     if (open >= limit) {
       const when = limit === MAX_POD_CONNECTIONS ? '' : ` while its node has ${MAX_CONNECTIONS / 2} or more`;
-      refuse(socket, `maximum connections exceeded: a pod may have ${limit} connections to NATS${when}`);
+      refuse(
+        socket,
+        `maximum connections exceeded: a pod may have ${limit} connections to NATS${when}`,
+        this.onRefusal,
+      );
       return;
     }
     this.sockets.set(socket, source);

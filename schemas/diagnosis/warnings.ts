@@ -33,6 +33,7 @@ const SETTLED_BY_STATUS: Readonly<Record<string, readonly string[]>> = {
     'FailedPostStartHook',
     'FailedScheduling',
     'InspectFailed',
+    'NatsConnectionRefused',
     'NatsProxyFailed',
     'ServiceAccountNotFound',
     'StartInterrupted',

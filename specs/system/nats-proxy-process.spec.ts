@@ -129,12 +129,18 @@ test('a pod finishes its requests before it stops, and before a new proxy replac
   }
 });
 
-test("a pod's 257th connection fails with the limit", async () => {
-  const { servers } = await newAgent().isolate('a', await credentialFor({}));
+test("a pod's 257th connection fails at once, and the agent learns why", async () => {
+  const relay = newAgent();
+  const refusal = new Promise((resolve) => relay.onRefusal(resolve));
+  const { servers } = await relay.isolate('a', await credentialFor({}));
   const sockets = Array.from({ length: 256 }, () => createConnection(PROXY_PORT, `${network}.1`));
   try {
     await Promise.all(sockets.map((socket) => once(socket, 'data')));
-    await expect(connect({ servers: [...servers] })).rejects.toThrow('a pod may have 256 connections');
+    await expect(connect({ servers: [...servers] })).rejects.toThrow('unexpected response');
+    expect(await refusal).toEqual({
+      source: sockets[0]!.localAddress,
+      reason: 'maximum connections exceeded: a pod may have 256 connections to NATS',
+    });
   } finally {
     for (const socket of sockets) socket.destroy();
   }

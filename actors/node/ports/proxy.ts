@@ -99,6 +99,12 @@ export interface ProxyRoute {
   readonly servers: readonly Pick<Target, 'ip' | 'port'>[];
 }
 
+/** A new connection that the node has refused. `source` is the client's address. */
+export interface NatsRefusal {
+  readonly source: string;
+  readonly reason: string;
+}
+
 /** Lets pods reach NATS: isolated pods through the node's proxy, and the others directly or through a relay. */
 export interface NatsRelay {
   /** Resolves to the URL at which pods reach the server. Errors: `SETUP` if they cannot. */
@@ -131,6 +137,11 @@ export interface NatsRelay {
    * @internal
    */
   onProxyFailure?(listener: (reason: string) => void): () => void;
+  /**
+   * Calls `listener` when a client has too many connections, or no server responds.
+   * @internal
+   */
+  onRefusal?(listener: (refusal: NatsRefusal) => void): () => void;
   /**
    * Calls `listener` before `isolate` resolves with other servers than before.
    * @internal

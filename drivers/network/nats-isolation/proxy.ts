@@ -11,7 +11,7 @@ import { ownAddresses } from '../pod-listeners.ts';
 import { Connection } from './connection.ts';
 import { drain, untilQuiet } from './drain.ts';
 import { PodRecord } from './pod-record.ts';
-import { refuse } from './refusal.ts';
+import { type OnRefusal, refuse } from './refusal.ts';
 import { type PoolOptions, ServerPool } from './server-pool.ts';
 import { Turns } from './turns.ts';
 import { dialServer, type Servers, type Upstream } from './upstream.ts';
@@ -37,6 +37,7 @@ interface AdmittedPod {
 export class IsolationProxy {
   /** Called soon after `isOpen` has changed for one of the pod's subscriptions or consumers. */
   onSubscribed: (pod: string) => void = () => {};
+  onRefusal: OnRefusal = () => {};
   private readonly users = new Users();
   private readonly clock: Clock;
   private readonly pool: ServerPool;
@@ -44,7 +45,6 @@ export class IsolationProxy {
   private readonly pods = new Map<string, AdmittedPod>();
   /** The pods for which `onSubscribed` is due. */
   private readonly changed = new Set<string>();
-  private lastGreeting: Buffer | undefined;
 
   constructor(options: Partial<PoolOptions> = {}) {
     this.clock = options.clock ?? systemClock({ background: true });
@@ -132,7 +132,7 @@ export class IsolationProxy {
     const closed = new AbortController();
     socket.on('close', () => closed.abort());
     const upstream = await this.pool.dial(closed.signal);
-    if (typeof upstream === 'string') return refuse(socket, upstream, this.lastGreeting);
+    if (typeof upstream === 'string') return refuse(socket, upstream, this.onRefusal);
     if (socket.destroyed) return void upstream.socket.destroy();
     const connection: Connection = new Connection(socket, upstream, {
       watch: this.pool.watchOf(upstream),
@@ -160,7 +160,6 @@ export class IsolationProxy {
   private greeting(url: string, info: Upstream['info']): Buffer {
     this.pool.learn(url, info);
     const shown = Object.entries(info).filter(([name]) => !HIDDEN_INFO.test(name));
-    this.lastGreeting = lineOf('INFO', Object.fromEntries(shown));
-    return this.lastGreeting;
+    return lineOf('INFO', Object.fromEntries(shown));
   }
 }

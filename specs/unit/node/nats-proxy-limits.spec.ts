@@ -4,7 +4,6 @@ import { Duplex } from 'node:stream';
 import { Connection } from '../../../drivers/network/nats-isolation/connection.ts';
 import { PodRecord } from '../../../drivers/network/nats-isolation/pod-record.ts';
 import { IsolationProxy } from '../../../drivers/network/nats-isolation/proxy.ts';
-import { refuse } from '../../../drivers/network/nats-isolation/refusal.ts';
 import { patternOf } from '../../../drivers/network/nats-isolation/rules.ts';
 import { ServerWatch } from '../../../drivers/network/nats-isolation/server-watch.ts';
 import { Turns } from '../../../drivers/network/nats-isolation/turns.ts';
@@ -46,44 +45,27 @@ test.each([false, true])('unread refusals are limited for the pod (it reads: %s)
 
 test('each pod of a node gets 8 connections, however many the others have taken', () => {
   const listeners = new PodListeners();
-  let destroyed = 0;
   const refusals = new Set<string>();
+  listeners.onRefusal = (_, reason) => refusals.add(reason);
   const accepted = Array.from({ length: 253 }, (_, index) => {
     let count = 0;
     for (let tried = 0; tried < (index < 16 ? 257 : 9); tried += 1) {
       const socket = Object.assign(new EventEmitter(), {
         remoteAddress: `10.9.0.${index + 2}`,
         writable: true,
-        destroy() {
-          destroyed += 1;
-          return this;
-        },
-        end: (bytes: Buffer) => refusals.add(/-ERR '(.*)'/.exec(String(bytes))![1]!),
+        write() {},
+        end() {},
       });
       (listeners as any).accept(socket, '10.9.0.0/24', () => (count += 1));
     }
     return count;
   });
   expect([Math.max(...accepted), Math.min(...accepted)]).toEqual([256, 8]);
-  // The last 256 refused connections stay open for their clients.
-  expect(destroyed).toBe(16 * 257 + 237 * 9 - listeners.sockets.size - 256);
   expect([...refusals]).toEqual([
     'maximum connections exceeded: a pod may have 256 connections to NATS',
     'maximum connections exceeded: a pod may have 8 connections to NATS while its node has 2048 or more',
   ]);
   expect(listeners.sockets.size).toBeLessThanOrEqual(4_096);
-});
-
-test('a refused connection takes a CONNECT, and no flood', () => {
-  const socket = Object.assign(new Duplex({ read() {}, write: (_, __, done) => done() }), {
-    bytesRead: 65_536,
-  });
-  refuse(socket as any, 'full');
-  socket.emit('data', '');
-  expect([socket.writableEnded, socket.destroyed]).toEqual([true, false]);
-  socket.bytesRead += 1;
-  socket.emit('data', '');
-  expect(socket.destroyed).toBe(true);
 });
 
 test('releasing the pods that are gone reads no counters', () => {

@@ -196,10 +196,14 @@ export class PodNatsIdentity {
       // This fails, and so keeps reporting, for as long as there is no proxy.
       this.renewInBackground('change');
     });
+    const offRefusal = relay.onRefusal?.(({ source, reason }) => {
+      if (this.options.sandbox()?.ips.includes(source))
+        recordEvent('Warning', 'NatsConnectionRefused', `A connection to NATS was refused: ${reason}`);
+    });
     const offStatus = bus.onStatus((status) => {
       if (status === 'connected' && this.current?.size) this.renewInBackground('check');
     });
-    return [() => changes.unsubscribe(), () => offFailure?.(), offStatus];
+    return [() => changes.unsubscribe(), () => offFailure?.(), () => offRefusal?.(), offStatus];
   }
 
   private async request(cause: Cause): Promise<Variables> {

@@ -1,5 +1,7 @@
-// An agent has its proxy drain a pod before the pod's containers stop.
+// An agent has its proxy drain a pod before the pod's containers stop, and reports what the proxy refuses.
 import type { ManagedAgent } from '../../../../actors/node/agent/agent-handle.ts';
+import type { NatsRefusal } from '../../../../actors/node/ports/proxy.ts';
+import { HAS_NATS_IDENTITY } from '../../../../schemas/protocols/nats-identity.ts';
 import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 async function running(limits = {}) {
@@ -33,6 +35,21 @@ test('the Kubernetes profile omits the drain', async () => {
   await clock.until(host.stop(pod));
   await clock.advance(100);
   expect([drain.mock.calls.length, stopContainer.mock.calls.length]).toEqual([0, 1]);
+});
+
+test('a pod gets an Event for a refused connection from its own address', async () => {
+  const { clock, host, start, recordedEvents } = agentFixture();
+  const onRefusal = jest.fn((_: (refusal: NatsRefusal) => void) => () => {});
+  await clock.until((await start({ natsRelay: { urlForPods: async (url) => url, onRefusal } })).ready);
+  const pod = aPod('web');
+  const annotations = { [HAS_NATS_IDENTITY]: 'unknown' };
+  await clock.until(host.run({ ...pod, metadata: { ...pod.metadata, annotations } }));
+  await clock.advance(30_000);
+  const [listener] = onRefusal.mock.calls[0]!;
+  listener({ source: '10.244.1.200', reason: 'of another pod' });
+  listener({ source: host.lastReportOf('web').status.podIP!, reason: 'full' });
+  await clock.advance(1_000);
+  expect(JSON.stringify(recordedEvents).match(/was refused: [\w ]+/g)).toEqual(['was refused: full']);
 });
 
 test('a node that shuts down drains its pods', async () => {

@@ -84,20 +84,24 @@ describe('the choice', () => {
     servers[0]!.state = 'down';
     const { pod, served } = open();
     await clock.advance(300);
+    proxy.onRefusal = jest.fn();
     pod.socket.destroy();
     await clock.until(served);
+    expect(proxy.onRefusal).not.toHaveBeenCalled();
     expect([clock.monotonic(), servers[0]!.dials]).toEqual([300, 2]);
   });
 
-  test('without a server, a client gets the last greeting and the cause', async () => {
+  test('without a server, a client gets the cause and no greeting, and the node learns of it', async () => {
     const { clock, connect, open, proxy, servers, urls } = memoryProxy([A, B]);
     (await connect()).server.send(null);
     servers[0]!.state = 'down';
     servers[1]!.state = 'frozen';
+    proxy.onRefusal = jest.fn();
     const { pod, served } = open();
     await clock.until(served);
     const reason = `the node cannot reach NATS: ${urls[0]}: connect ECONNREFUSED; ${urls[1]}: the server does not respond`;
-    expect(pod.text).toBe(`INFO ${JSON.stringify(servers[0]!.info)}\r\n-ERR '${reason}'\r\n`);
+    expect(proxy.onRefusal).toHaveBeenCalledWith('', reason);
+    expect(pod.text).toBe(`-ERR '${reason}'\r\n`);
     expect([pod.isClosed, clock.monotonic(), proxy.trafficOf('pod')!.lost!.reason]).toEqual([
       true,
       18_000,
