@@ -185,7 +185,9 @@ export async function runHistory(seed: number) {
     result.counts.races += 1;
     if (dice.chance(0.5)) await stopAllBut();
     const freeze = () => ({ beforeMs: dice.pick([0, 0, 400]), afterMs: dice.pick([0, 0, 1_500]) });
-    await run(Promise.all([a, b].map((release) => start(release, freeze()))));
+    const refusals = await run(Promise.all([a, b].map((release) => start(release, freeze()))));
+    const haveOtherUpgrades = a.upgrades.length > 0 && b.upgrades.length > 0;
+    if (haveOtherUpgrades && !refusals.some(Boolean)) result.faults.push('both releases have started');
   }
 
   for (const id of ACTORS) await fill(id);
@@ -198,7 +200,9 @@ export async function runHistory(seed: number) {
       if (refusal) result.faults.push(`the unchanged release does not start again: ${refusal}`);
       if (refusal) break;
     }
-    if (dice.chance(0.6)) await use();
+    // After some seconds, the replicas store the newest version that all of them read.
+    await world.clock.advance(dice.pick([0, 6_000, 6_000]));
+    if (dice.chance(0.8)) await use();
     result.log.push('the others stop');
     await stopAllBut(started.at(-1));
     await world.clock.advance(6_000);
