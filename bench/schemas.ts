@@ -7,19 +7,23 @@ import { SCHEMA_KINDS } from './schema-machine.ts';
 import { createOriginals, storeCopies, untilIndexed } from './stored-carts.ts';
 import { CLUSTER, openTestbed, readReplica, terminateChild } from './testbed.ts';
 
+const SORTS = ['Mutation', 'Handler', 'Machine'] as const;
+type Name = Exclude<keyof typeof SCHEMA_KINDS, 'CheckedCart'>;
+
 const CALLERS = Array.from({ length: 16 }, (_, at) => `a${at}`);
 const CALLS_EACH = scaled(50);
-const [WARM_UP_ROUNDS, ROUNDS] = [3, 9];
+const [WARM_UP_ROUNDS, ROUNDS] = [4, 10];
 const IDLE_ACTORS = scaled(100_000);
 
 /** `schema-commits`: the replica's CPU time for a commit of 1 KB. Baseline: the same kind without a schema. */
 export async function* schemaCommits(): AsyncIterable<Figure> {
   await using testbed = await openTestbed({ newerServer: true });
   const client = clientOf({ ...(await testbed.connect('load')), cluster: CLUSTER });
-  for (const plain of ['Mutation', 'Handler', 'Machine'] as const) {
+  const kinds = SORTS.flatMap((plain) => [plain, `Checked${plain}` as const]);
+  const replica = await testbed.serve({ name: 'r0', kinds });
+  for (const plain of SORTS) {
     const checked = `Checked${plain}` as const;
-    const replica = await testbed.serve({ name: 'r0', kinds: [plain, checked] });
-    const microsecondsOf = async (name: typeof plain | typeof checked) => {
+    const microsecondsOf = async (name: Name) => {
       const kind = SCHEMA_KINDS[name];
       const add = (id: string) =>
         'of' in kind ? kind.of(client, id).add() : client.actor(kind, id).ask({ type: 'add' });
@@ -30,16 +34,21 @@ export async function* schemaCommits(): AsyncIterable<Figure> {
       });
       return (((await readReplica(replica, 'cpuMs')) - before) * 1_000) / (CALLERS.length * CALLS_EACH);
     };
-    const rounds: [number, number][] = [];
+    const inTurn = async (first: Name, second: Name) => [
+      await microsecondsOf(first),
+      await microsecondsOf(second),
+    ];
+    const rounds: number[][] = [];
     for (let round = 0; round < WARM_UP_ROUNDS + ROUNDS; round += 1)
-      rounds.push([await microsecondsOf(checked), await microsecondsOf(plain)]);
+      rounds.push(
+        await (round % 2 ? inTurn(checked, plain) : inTurn(plain, checked).then((all) => all.reverse())),
+      );
     const median = (side: 0 | 1) =>
       quantile(
-        rounds.slice(WARM_UP_ROUNDS).map((one) => one[side]),
+        rounds.slice(WARM_UP_ROUNDS).map((one) => one[side]!),
         0.5,
       );
     yield { name: `schema-commit-${plain.toLowerCase()}`, value: median(0), unit: 'µs', baseline: median(1) };
-    await terminateChild(replica);
   }
 }
 

@@ -4,8 +4,8 @@
 // the schema strips, a default that it fills in and a value that it transforms are all misfits.
 
 import { fieldOf, keysOf, type StandardSchema, validate } from '../../../schemas/custom/standard-schema.ts';
+import { TAG } from '../../../schemas/custom/tagged-values.ts';
 import { orElse } from '../../../schemas/errors.ts';
-import { isOrdinary } from '../../../schemas/json.ts';
 import { type HandlersContext, withNewFields } from '../record/stored-call.ts';
 import { messageOf } from '../record/stored-machine.ts';
 import { fromJson } from '../xstate/json.ts';
@@ -64,7 +64,7 @@ export class DataSchema {
 
   private misfitOf(stored: object): Misfit | undefined {
     const root = this.initial ? 'state' : 'context';
-    const data = isOrdinary(stored) ? stored : fromJson(stored, (ref) => ({ ref }));
+    const data = hasTags(stored) ? fromJson(stored, (ref) => ({ ref })) : stored;
     try {
       const result = validate(this.schema, data);
       if (result.issues) return new Misfit(root, keysOf(result.issues[0]!), result.issues[0]!.message);
@@ -74,6 +74,14 @@ export class DataSchema {
       return new Misfit(root, [], `the schema throws: ${messageOf(error)}`);
     }
   }
+}
+
+/** It runs at each commit, so it allocates nothing. */
+function hasTags(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  if (Array.isArray(value)) return value.some(hasTags);
+  for (const name in value) if (name === TAG || hasTags((value as Fields)[name])) return true;
+  return false;
 }
 
 function withoutObject({ object: _object, ...own }: { object?: unknown }): object {
