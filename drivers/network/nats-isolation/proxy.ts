@@ -132,6 +132,8 @@ export class IsolationProxy {
     const closed = new AbortController();
     socket.on('close', () => closed.abort());
     const upstream = await this.pool.dial(closed.signal);
+    // Most clients give up before the proxy does, and show only their timeout.
+    if (socket.destroyed && this.pool.failure) this.onRefusal(socket.remoteAddress ?? '', this.pool.failure);
     if (typeof upstream === 'string') return refuse(socket, upstream, this.onRefusal);
     if (socket.destroyed) return void upstream.socket.destroy();
     const connection: Connection = new Connection(socket, upstream, {

@@ -87,7 +87,7 @@ describe('the choice', () => {
     proxy.onRefusal = jest.fn();
     pod.socket.destroy();
     await clock.until(served);
-    expect(proxy.onRefusal).not.toHaveBeenCalled();
+    expect(jest.mocked(proxy.onRefusal).mock.calls).toEqual([['', expect.stringContaining('ECONNREFUSED')]]);
     expect([clock.monotonic(), servers[0]!.dials]).toEqual([300, 2]);
   });
 
@@ -113,9 +113,11 @@ describe('the choice', () => {
     const { clock, connect, open, proxy, servers } = memoryProxy([A, B]);
     (await connect()).server.send(null);
     servers[0]!.state = 'frozen';
+    proxy.onRefusal = jest.fn();
     const { pod, served } = open();
     pod.socket.destroy();
     await clock.until(served);
+    expect(proxy.onRefusal).not.toHaveBeenCalled();
     expect([clock.monotonic(), clock.armed, servers[1]!.dials]).toEqual([0, 0, 0]);
     expect(proxy.trafficOf('pod')!.lost!.reason).toBe('the server closed the connection');
   });
