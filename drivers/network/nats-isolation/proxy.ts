@@ -21,9 +21,12 @@ import { Users } from './users.ts';
 const HIDDEN_INFO = /^tls_|connect_urls$/;
 /** A program opens its subscriptions in a burst. */
 const CHANGE_DELAY_MS = 20;
-/** How long a pod has for its replies, before the proxy closes a connection of its own accord. */
-const CLOSE_DRAIN_MS = 10_000;
-/** The callers of an only replica have no responder meanwhile. Its later replies leave on its next connection. */
+/**
+ * How long a pod has for its replies, before the proxy closes a connection of its own accord. Later ones leave on its
+ * next connection. The pod must be back in its queue groups before the next replica's turn (see reconnect-turns.ts).
+ */
+const CLOSE_DRAIN_MS = 1_500;
+/** The callers of an only replica have no responder meanwhile. */
 const ONLY_REPLICA_DRAIN_MS = 50;
 
 interface AdmittedPod {

@@ -127,7 +127,7 @@ test('a connection closes after its drain, and a newer one stays', async () => {
   await proxy.closeConnections('unknown');
 });
 
-test('a busy connection is drained after half a second, and closed 10 s later at the latest', async () => {
+test('a busy connection is drained after half a second, and closed in time to return before the next replica leaves', async () => {
   const { proxy, pod, server, follow, receive } = await service();
   const isDoneAfter = follow(proxy.closeConnections('pod'));
   for (let count = 0; count < 10; count += 1) {
@@ -136,7 +136,7 @@ test('a busy connection is drained after half a second, and closed 10 s later at
     await isDoneAfter(50);
   }
   expect(server.text).toContain('UNSUB 1');
-  expect([await isDoneAfter(9_999), await isDoneAfter(1), pod.isClosed]).toEqual([false, true, true]);
+  expect([await isDoneAfter(1_499), await isDoneAfter(1), pod.isClosed]).toEqual([false, true, true]);
   expect(proxy.trafficOf('pod')!.lost!.by).toBe('node');
 });
 
