@@ -5,6 +5,7 @@ import type { EncryptionKey } from '../../daemon/nats-server/encryption.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
 import type { Backup } from '../../daemon/store/backup-file.ts';
 import { withRevocationsOf } from '../../daemon/store/kept-revocations.ts';
+import { withoutPodCredentials } from '../../daemon/store/lost-credentials.ts';
 import { withConnection } from '../../daemon/store/maintenance.ts';
 import { clusterKey } from '../../daemon/store/object-stream.ts';
 import { type ReplacedStore, ReplacedStores } from '../../daemon/store/replaced-stores.ts';
@@ -125,7 +126,8 @@ export class Replacement {
   async save(backup: Backup, wasInterrupted: boolean, transfer: Transfer): Promise<Backup> {
     // The agents of members return with their hosts, and their containers still run.
     if (!this.#target.isRunning) await holdLocalNode(this.#target.directory);
-    if (await this.#target.isEmpty()) return backup;
+    if (await this.#target.isEmpty())
+      return withoutPodCredentials(backup, undefined, this.#session.clock.now());
     // An interrupted restore has left a mixture, so the way back leads to what it has saved.
     const earlier = wasInterrupted ? await this.#files.unfinished(this.#key) : undefined;
     try {
@@ -144,7 +146,7 @@ export class Replacement {
       transfer.warn(
         'the current store cannot be read: repeat the revocations that you have made since the backup',
       );
-      return backup;
+      return withoutPodCredentials(backup, undefined, this.#session.clock.now());
     }
     this.#volumes = volumeChanges(current, backup);
     // A trial stays a trial, whichever backup of its original it gets.
@@ -156,7 +158,7 @@ export class Replacement {
       withNewerVolumes(this.#backup, current, this.#session.clock.now()),
       this.#consumers,
     );
-    return withRevocationsOf(current, restored);
+    return withoutPodCredentials(withRevocationsOf(current, restored), current, this.#session.clock.now());
   }
 
   #affectedConsumers(current: Snapshot, backup: Backup, volumes: VolumeChanges): AffectedConsumer[] {

@@ -1,11 +1,14 @@
-// The NATS credentials that a backup records for machines which are gone. Pure.
+// The NATS credentials that a restore revokes, because their machines or their records are gone. Pure.
 import { type KeyHolderSpec, revocableOf } from '../../actors/cluster/joining/key-holder.ts';
+import { withLastingRevoked } from '../../actors/cluster/joining/lasting-keys.ts';
 import type { MemberSpec } from '../../actors/cluster/joining/member.ts';
 import { type Revocable, revokedKey, withRevoked } from '../../actors/cluster/joining/revocation.ts';
-import { decodeRecord, encodeRecord } from '../../actors/runtime/index.ts';
+import { decodeRecord, encodeRecord, type RecordOf } from '../../actors/runtime/index.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import type { Backup } from './backup-file.ts';
+import { clusterKey } from './object-stream.ts';
 import { recordOf } from './publications.ts';
+import type { Snapshot } from './snapshot.ts';
 
 export interface HeldCredentials {
   /** The key of the record that lists them. */
@@ -42,17 +45,35 @@ export function credentialNames(held: readonly HeldCredentials[]): string[] {
 
 /** Moves the credentials to the revocation list, which a host sends to its nats-server when it starts. */
 export function withoutCredentials(backup: Backup, held: readonly HeldCredentials[], now: number): Backup {
-  const key = keyOf(revokedKey);
-  const stored = backup.records.find((one) => one.key === key);
-  const list = held
-    .flatMap(({ credentials }) => credentials)
-    .reduce(
-      (record, one) => withRevoked(record, one, now),
-      stored && decodeRecord<'revocations'>(stored.value, key),
-    );
+  const credentials = held.flatMap((one) => one.credentials);
+  const list = credentials.reduce((record, one) => withRevoked(record, one, now), listIn(backup));
   if (held.length === 0 || !list) return backup;
-  const replaced = new Set([key, ...held.map((one) => one.key)]);
-  const revision = backup.revision + 1;
-  const kept = backup.records.filter((one) => !replaced.has(one.key));
+  const records = backup.records.filter(({ key }) => !held.some((one) => one.key === key));
+  return withList({ ...backup, records }, list);
+}
+
+/**
+ * Revokes the credentials of all pods if the backup's store is lost, because only that store knew those that were issued
+ * since. `current` is the store that the backup replaces. Nodes get new credentials for their pods.
+ */
+export function withoutPodCredentials(backup: Backup, current: Snapshot | undefined, now: number): Backup {
+  const canRevoke = backup.records.some(({ key }) => key.startsWith('keyholders.'));
+  const isLost = !current || uidOf(current) !== uidOf(backup);
+  return canRevoke && isLost ? withList(backup, withLastingRevoked(listIn(backup), now)) : backup;
+}
+
+function uidOf({ cluster, records }: Snapshot): string | undefined {
+  const stored = records.find(({ key }) => key === clusterKey(cluster));
+  return stored && recordOf(stored)?.object.metadata.uid;
+}
+
+function listIn({ records }: Backup): RecordOf<'revocations'> | undefined {
+  const stored = records.find(({ key }) => key === keyOf(revokedKey));
+  return stored && decodeRecord<'revocations'>(stored.value, stored.key);
+}
+
+function withList(backup: Backup, list: RecordOf<'revocations'>): Backup {
+  const [key, revision] = [keyOf(revokedKey), backup.revision + 1];
+  const kept = backup.records.filter((one) => one.key !== key);
   return { ...backup, revision, records: [...kept, { key, revision, value: encodeRecord(list) }] };
 }

@@ -3,11 +3,13 @@
 // The revocation of such a credential must be kept for ever. So pods take their keys from a pool, and each key has one
 // entry in the stored list, which revokes all that was issued up to a time. That time only advances. The next pod gets
 // a JWT with a later time, which the previous holder of the key never sees.
+//
+// These JWTs are dated decades back. So one entry for all keys revokes them, and no other credential of the accounts.
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, Clock } from '../../../messaging/ports.ts';
 import { type IssuedToPod, issuedTo, POD_CREDENTIALS } from '../../access/service-account/pod-identity.ts';
 import { summarize } from '../../resources/index.ts';
-import { type EntryOf, updatePlainRecord, type View } from '../../runtime/index.ts';
+import { type EntryOf, type RecordOf, updatePlainRecord, type View } from '../../runtime/index.ts';
 import { NEVER } from './key-holder.ts';
 import { type RevocationEntry, revocationsOf, revokedKey, withEntries } from './revocation.ts';
 
@@ -17,21 +19,34 @@ export const MAX_KEYS = 2_000;
 const REST_MS = 60_000;
 /** The view has a new record by then. */
 const CLAIM_MS = 5_000;
+const BACKDATED_S = 1_000_000_000;
+/** In a revocation, NATS takes this for every user of the account. */
+const ALL_KEYS = '*';
 
 /** An exempt pod reads its key, so no isolated pod gets that one later. */
 export type Pool = 'isolated' | 'exempt';
 
 export interface LastingKey {
   readonly name: string;
-  /** Epoch seconds. All JWTs of one record have this time, so a revocation covers those that are signed after it. */
+  /** Epoch seconds, backdated. All JWTs of one record have this time, so a revocation covers those that are signed after it. */
   readonly issuedAt: number;
 }
 
-const POOLED = /^(isolated|exempt)-\d+$/;
+const POOLED = /^((isolated|exempt)-\d+|\*)$/;
+const backdated = (ms: number) => Math.floor(ms / 1_000) - BACKDATED_S;
 const entriesIn = summarize(({ record }: EntryOf<'revocations'>) => {
   const entries = revocationsOf(record).filter(({ name, until }) => until === NEVER && POOLED.test(name));
   return new Map(entries.map((entry) => [entry.name, entry]));
 });
+
+/** Returns the list with all such credentials revoked, also those of which no record is left. */
+export function withLastingRevoked(
+  list: RecordOf<'revocations'> | undefined,
+  now: number,
+): RecordOf<'revocations'> {
+  const all = { role: 'user', name: ALL_KEYS, publicKey: ALL_KEYS, until: NEVER, isInCluster: true };
+  return withEntries(list, [{ ...all, upTo: backdated(now) }], now);
+}
 
 export class LastingKeys {
   private readonly view: View;
@@ -61,7 +76,7 @@ export class LastingKeys {
   }
 
   isRevoked({ lasting }: IssuedToPod): boolean {
-    return lasting !== undefined && lasting.issuedAt <= (this.revoked().get(lasting.name)?.upTo ?? -1);
+    return lasting !== undefined && lasting.issuedAt <= this.revokedUpTo(lasting.name);
   }
 
   /** Resolves when the view has the revocations of those credentials that do not expire. */
@@ -79,7 +94,7 @@ export class LastingKeys {
         role: 'user',
         name: lasting!.name,
         publicKey,
-        upTo: Math.max(Math.floor(now / 1_000), lasting!.issuedAt),
+        upTo: Math.max(backdated(now), lasting!.issuedAt),
         until: NEVER,
         ...(credential && { isInCluster: true }),
       }));
@@ -88,17 +103,21 @@ export class LastingKeys {
     await this.view.reach(await this.bucket.lastRevision());
   }
 
+  private revokedUpTo(name: string): number {
+    return Math.max(...[name, ALL_KEYS].map((one) => this.revoked().get(one)?.upTo ?? -1));
+  }
+
   private claim(pool: Pool): LastingKey | undefined {
     const [revoked, now, monotonic] = [this.revoked(), this.clock.now(), this.clock.monotonic()];
     for (let number = 0; number < MAX_KEYS; number += 1) {
       const name = `${pool}-${number}`;
       const isTaken =
         monotonic < (this.claimedAt.get(name) ?? -Infinity) + CLAIM_MS ||
-        now < (revoked.get(name)?.upTo ?? -Infinity) * 1_000 + REST_MS ||
+        backdated(now - REST_MS) < (revoked.get(name)?.upTo ?? -1) ||
         this.view.get(keyOf({ plural: POD_CREDENTIALS, namespace: '', name }));
       if (isTaken) continue;
       this.claimedAt.set(name, monotonic);
-      return { name, issuedAt: Math.floor(now / 1_000) };
+      return { name, issuedAt: Math.max(backdated(now), this.revokedUpTo(name) + 1) };
     }
     return undefined;
   }

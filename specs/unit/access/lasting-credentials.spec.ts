@@ -1,11 +1,11 @@
 // In virtual time: the credentials of pods on servers where hosts can revoke, judged by a model of a server's checks.
-import { LastingKeys, MAX_KEYS } from '../../../actors/cluster/joining/lasting-keys.ts';
+import { LastingKeys, MAX_KEYS, withLastingRevoked } from '../../../actors/cluster/joining/lasting-keys.ts';
 import { PodCredentials, type PodSigner } from '../../../actors/cluster/joining/pod-credentials.ts';
 import { revocationsOf, revokedKey } from '../../../actors/cluster/joining/revocation.ts';
 import { startAgent } from '../../../actors/node/agent/agent.ts';
 import { AgentClient } from '../../../actors/node/agent/api/agent-client.ts';
 import { AGENT_LIMITS } from '../../../actors/node/agent/limits.ts';
-import { readPlainRecord } from '../../../actors/runtime/index.ts';
+import { readPlainRecord, updatePlainRecord } from '../../../actors/runtime/index.ts';
 import { simulatedDrivers } from '../../../library/simulated-node.ts';
 import { coversSubject } from '../../../schemas/access/nats-grant.ts';
 import type { PodCredential } from '../../../schemas/protocols/nats-identity.ts';
@@ -74,8 +74,8 @@ async function cluster({ canRevoke = true } = {}) {
     await clock.advance(1_500);
   };
   const userOf = (uid: string): User => JSON.parse(kept.get(uid)?.creds ?? files.get(uid)!);
-  const accepts = ({ keyName, issuedAt = 0, expiresAt = Infinity }: User) =>
-    clock.now() < expiresAt && issuedAt > (state.revoked[keyName] ?? -1);
+  const accepts = ({ keyName, issuedAt = clock.now() / 1_000, expiresAt = Infinity }: User) =>
+    clock.now() < expiresAt && [keyName, '*'].every((key) => issuedAt > (state.revoked[key] ?? -1));
   const stopNode = () => until(agent.stop({ leavePods: true }));
   const stored = async () => revocationsOf((await until(readPlainRecord(bucket, revokedKey)))?.record);
   const askAs012 = (name: string, uid: string) =>
@@ -86,7 +86,9 @@ async function cluster({ canRevoke = true } = {}) {
         uid,
       }),
     );
-  const processes = { signing, startSigning, startNode, stopNode, askAs012 };
+  const restore = () =>
+    until(updatePlainRecord(bucket, revokedKey, (list) => withLastingRevoked(list, clock.now())));
+  const processes = { restore, signing, startSigning, startNode, stopNode, askAs012 };
   return { clock, view, state, kept, files, declare, start, remove, userOf, accepts, stored, ...processes };
 }
 
@@ -234,6 +236,26 @@ test('access that returns does not bring back a revoked credential', async () =>
   expect([accepts(first), accepts(userOf(uid)), view.count('podcredentials')]).toEqual([false, true, 1]);
 });
 
+test('the restore of a lost store ends the credentials that it has no record of, and running pods get new ones', async () => {
+  const { clock, state, restore, declare, start, userOf, accepts } = await cluster();
+  await declare({});
+  const uid = await start('a');
+  const first = userOf(uid);
+  const unrecorded = { ...first, keyName: 'exempt-7' };
+  const service = { ...first, keyName: 'service', issuedAt: clock.now() / 1_000 - 365 * 86_400 };
+  await restore();
+  const next = userOf(await start('b'));
+  await clock.advance(2_000);
+  expect([first, unrecorded, service, userOf(uid), next].map(accepts)).toEqual([
+    false,
+    false,
+    true,
+    true,
+    true,
+  ]);
+  expect(state.clusterPushes).toBe(1);
+});
+
 test('an outage of the hosts that is longer than the lifetime closes no connection', async () => {
   const { clock, state, signing, startSigning, declare, start, userOf, accepts } = await cluster();
   await declare(SHORT);
@@ -255,7 +277,7 @@ test('an agent of 0.12 gets a credential that expires, with the inbox and the ke
 });
 
 test('a full pool has no key', () => {
-  const clock = { now: () => 0, monotonic: () => 0 };
+  const clock = { now: () => 2e12, monotonic: () => 0 };
   const keys = new LastingKeys({ view: { get() {}, onEach() {} }, clock } as never);
   const claimed = Array.from({ length: MAX_KEYS + 1 }, () => keys.keyFor('uid', 'grant', 'isolated')?.name);
   expect([new Set(claimed).size, claimed.at(-1)]).toEqual([MAX_KEYS + 1, undefined]);

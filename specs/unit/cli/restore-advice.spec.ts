@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { keyHolderKey, keyHolderRecord } from '../../../actors/cluster/joining/key-holder.ts';
 import { memberKey, memberRecord } from '../../../actors/cluster/joining/member.ts';
 import { revocationsOf, revokedKey, withRevoked } from '../../../actors/cluster/joining/revocation.ts';
-import { decodeRecord, encodeRecord } from '../../../actors/runtime/index.ts';
+import { decodeRecord, encodeRecord, plainRecord } from '../../../actors/runtime/index.ts';
 import { rotate } from '../../../cli/commands/keys.ts';
 import { printedConnectionFlags } from '../../../cli/connection-flags.ts';
 import { storedCluster, writeCheckpoint } from '../../../daemon/store/checkpoint.ts';
@@ -11,7 +11,9 @@ import {
   credentialNames,
   credentialsOfNodes,
   withoutCredentials,
+  withoutPodCredentials,
 } from '../../../daemon/store/lost-credentials.ts';
+import { clusterKey } from '../../../daemon/store/object-stream.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 
 test('a store without a plan knows its cluster', async () => {
@@ -73,6 +75,47 @@ test('the credentials of lost machines are revoked, and those of others are not'
     'm2/node',
     'n2',
   ]);
+});
+
+describe('the credentials of pods', () => {
+  const now = Date.UTC(2027, 0);
+  const node = { role: 'node', name: 'n1', publicKey: 'n1', expiresAt: now + 1, credentialMs: 1 };
+  const stored = (key: string, record: any) => ({ key, value: encodeRecord(record), revision: 1 });
+  const holder = stored(keyOf(keyHolderKey('m1')), keyHolderRecord({ host: 'm1', credentials: [] }));
+  const store = (uid: string, ...more: object[]): any => {
+    const cluster = plainRecord({
+      apiVersion: 'troupe.dev/v1',
+      kind: 'Cluster',
+      metadata: { name: 'dev', uid },
+    });
+    const records = [
+      stored(clusterKey('dev'), cluster),
+      stored(keyOf(revokedKey), withRevoked(undefined, node, now)),
+    ];
+    return { cluster: 'dev', revision: 1, records: [...records, ...more] };
+  };
+
+  test.each([
+    ['no store', undefined],
+    ['a new store', store('new')],
+    ["a store that has lost the cluster's record", { cluster: 'dev', records: [holder] }],
+  ])('are revoked by a restore over %s, with a time that covers no other credential', (_, current) => {
+    const { value, key } = withoutPodCredentials(store('old', holder), current, now).records.at(-1)!;
+    const entries = revocationsOf(decodeRecord<'revocations'>(value, key));
+    expect(
+      entries.map(({ publicKey, upTo }) => [publicKey, new Date(upTo * 1_000).getUTCFullYear()]),
+    ).toEqual([
+      ['n1', 2027],
+      ['*', 1995],
+    ]);
+  });
+
+  test.each([
+    ['over the same store', store('old', holder), store('old')],
+    ['of a cluster whose hosts cannot revoke', store('old'), undefined],
+  ])('stay valid in a restore %s', (_, backup, current) => {
+    expect(withoutPodCredentials(backup, current, now)).toBe(backup);
+  });
 });
 
 test.each([
