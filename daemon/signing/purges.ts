@@ -5,10 +5,13 @@
 // store, hosts subscribe to the purges in that account, and forward those that name one key or object.
 //
 // They also forward restores, which only an unlimited credential may request. The chunks must be sent in this account.
+// A request that needs the other context of the `nats` command gets an error that names it.
 import { CREDENTIALS, credentialFromRecord } from '../../actors/access/credentials.ts';
 import { ViewIndex } from '../../actors/resources/index.ts';
 import type { View } from '../../actors/runtime/index.ts';
+import { APPLICATION_API } from '../../messaging/application-account.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
+import { MANAGEMENT } from '../../messaging/nats/application-api.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import {
   applicationJwt,
@@ -17,22 +20,21 @@ import {
   privateApplicationApi,
   type Seeds,
 } from '../../messaging/nats/trust.ts';
-import type { Bus, Message, World } from '../../messaging/ports.ts';
+import type { Bus, Message, Subscription, World } from '../../messaging/ports.ts';
 import { declaredGrant, type NatsGrant } from '../../schemas/access/nats-grant.ts';
 import { orElse } from '../../schemas/errors.ts';
 
-const PURGE = '$JS.API.STREAM.PURGE.';
-const RESTORE = '$JS.API.STREAM.RESTORE.';
+const API = '$JS.API.';
+const PURGE = 'STREAM.PURGE.';
+const RESTORE = 'STREAM.RESTORE.';
 const CHECK_MS = 2_000;
 const WRITES = 'writes';
+const USE_ADMINISTRATOR = "use the administrator's context, with --js-domain troupe-apps";
+const USE_APPLICATION = 'use the context from "troupe nats context --account application"';
+
 /** In the form of JetStream's own errors, so that clients report the description. */
-const REFUSAL = {
-  error: {
-    code: 403,
-    description:
-      "in the application account, a purge must name one key or object: use the administrator's context",
-  },
-};
+const refuse = (message: Message, description: string) =>
+  message.respond(encode({ error: { code: 403, description } }));
 
 const KEY = /^\$KV\.([-\w]+)(?:\.(?![*>](?:\.|$))[^\s.]+)+$/;
 const OBJECT = /^\$O\.([-\w]+)\.[CM]\.[^\s.*>]+$/;
@@ -58,27 +60,44 @@ function allowedPurge(stream: string, data: Uint8Array): object | undefined {
   return store && stream === `OBJ_${store}` && !keep ? { filter } : undefined;
 }
 
-/** The server adds this header to an administrator's request, which reaches JetStream by its own import. */
-const isImported = ({ headers }: Message) => 'Nats-Request-Info' in headers;
+/**
+ * The server adds the header to an administrator's request, which reaches JetStream by its own import. A user can have
+ * JetStream or a service send a message here, but that has no reply subject, or one of JetStream's.
+ */
+const isUsersRequest = ({ headers, reply }: Message) =>
+  !('Nats-Request-Info' in headers) && reply && !reply.startsWith('$JS.');
 
 /** `bus` is a connection to the application account. */
 export function servePurges(bus: Bus, privateApi: string): void {
   const serve = (message: Message) => {
-    const { subject, data, reply } = message;
-    if (isImported(message)) return;
-    const stream = subject.slice(PURGE.length);
-    const purge = allowedPurge(stream, data);
-    if (!purge) return message.respond(encode(REFUSAL));
-    bus.publish(`${privateApi}.STREAM.PURGE.${stream}`, encode(purge), undefined, reply);
+    if (!isUsersRequest(message)) return;
+    const verb = message.subject.slice(API.length);
+    const forward = (data: Uint8Array) =>
+      bus.publish(`${privateApi}.${verb}`, data, undefined, message.reply);
+    if (verb.startsWith(RESTORE)) return forward(message.data);
+    if (!verb.startsWith(PURGE))
+      return refuse(message, `the application account cannot manage streams: ${USE_ADMINISTRATOR}`);
+    const purge = allowedPurge(verb.slice(PURGE.length), message.data);
+    if (purge) forward(encode(purge));
+    else
+      refuse(
+        message,
+        `in the application account, a purge must name one key or object: ${USE_ADMINISTRATOR}`,
+      );
   };
-  bus.subscribe(`${PURGE}*`, serve, { queue: 'troupe' });
-  const restore = (message: Message) => {
-    const { subject, data, reply } = message;
-    // A user can have JetStream send a message here, but not one whose reply subject is an inbox.
-    if (isImported(message) || !reply?.startsWith('_INBOX')) return;
-    bus.publish(`${privateApi}.STREAM.RESTORE.${subject.slice(RESTORE.length)}`, data, undefined, reply);
-  };
-  bus.subscribe(`${RESTORE}*`, restore, { queue: 'troupe' });
+  for (const verb of MANAGEMENT) bus.subscribe(API + verb, serve, { queue: 'troupe' });
+}
+
+/** Tells an administrator what the cluster's account cannot carry. `bus` is a connection to that account. */
+export function refuseAdministrators(bus: Bus): Subscription[] {
+  const tasks = { '$KV.>': 'write to a bucket', [`${RESTORE}*`]: 'restore a stream' };
+  return Object.entries(tasks).map(([verb, task]) =>
+    bus.subscribe(
+      `${APPLICATION_API}.${verb}`,
+      (message) => refuse(message, `the administrator's context cannot ${task}: ${USE_APPLICATION}`),
+      { queue: 'troupe' },
+    ),
+  );
 }
 
 interface PurgeOptions {
@@ -118,10 +137,12 @@ export function keepServingPurges(options: PurgeOptions): { stop(): void } {
     await update().catch(warn);
   };
   const unwatch = view.onChange(() => wake.abort(), ['serviceaccounts', CREDENTIALS]);
+  const refusals = refuseAdministrators(world.bus);
   void run();
   const stop = () => {
     isStopped = true;
     unwatch();
+    for (const one of refusals) one.unsubscribe();
     wake.abort();
   };
   return { stop };
@@ -133,8 +154,8 @@ async function connect({ world, seeds, connection }: PurgeOptions): Promise<Nats
   const { publicKey, seed } = newUser();
   const name = 'host (purges)';
   const permissions = {
-    publish: [`${privateApi}.STREAM.PURGE.*`, `${privateApi}.STREAM.RESTORE.*`, '_INBOX.>'],
-    subscribe: [`${PURGE}*`, `${RESTORE}*`, '_INBOX.>'],
+    publish: [`${privateApi}.${PURGE}*`, `${privateApi}.${RESTORE}*`, '_INBOX.>'],
+    subscribe: [...MANAGEMENT.map((verb) => API + verb), '_INBOX.>'],
   };
   const jwt = await applicationJwt(applicationSigner(seeds()), { name, publicKey, permissions });
   const nats = await connectNats({ ...world, ...connection(), name, signedUser: { jwt, seed } });

@@ -70,9 +70,10 @@ export function applicationApiClaims(
   const beside = (api: string, token: string) => api.replace(/API$/, token);
   // An administrator's request takes both its own import and the general one, and exactly one leads to JetStream, also
   // if 0.4.0 has replaced the application account. A JWT may not have an import that another contains, hence the `*`.
-  const management = MANAGEMENT.map((verb) => `*.${verb.replaceAll('.*', '')}`).map((verb) =>
-    imported('application', beside(privateApi, verb), beside(APPLICATION_API, verb)),
-  );
+  // The chunks of a restore would not arrive, so a host refuses that request.
+  const management = MANAGEMENT.filter((verb) => verb !== 'STREAM.RESTORE.*')
+    .map((verb) => `*.${verb.replaceAll('.*', '')}`)
+    .map((verb) => imported('application', beside(privateApi, verb), beside(APPLICATION_API, verb)));
   // A server refuses, as a cycle, an import that leads straight back to the application account.
   const detour = beside(privateApi, 'DETOUR');
   return {

@@ -4,6 +4,9 @@ import { jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { type KV, Kvm } from '@nats-io/kv';
 import { createInbox, type NatsConnection } from '@nats-io/transport-node';
 import { podInbox, podPermissions } from '../../actors/access/service-account/pod-identity.ts';
+import { withLastingRevoked } from '../../actors/cluster/joining/lasting-keys.ts';
+import { revocationsOf } from '../../actors/cluster/joining/revocation.ts';
+import { refuseAdministrators } from '../../daemon/signing/purges.ts';
 import { ADMINISTRATOR_INBOX } from '../../messaging/application-account.ts';
 import { applicationJwt, credsText, newUser } from '../../messaging/nats/trust.ts';
 import { type ApplicationNats, applicationNats } from '../support/application-nats.ts';
@@ -133,6 +136,33 @@ describe.each([
     const { deliver_subject } = await ask(owner, '$JS.API.STREAM.RESTORE.KV_large', { config, state });
     for (const chunk of chunks) await owner.request(deliver_subject, chunk, { timeout: 10_000 });
     expect(await ask(owner, deliver_subject)).toMatchObject({ state: { messages: 40 } });
+  });
+
+  test('a task in the wrong context fails with the name of the right one', async () => {
+    const { bus, close } = await nats.host();
+    await using _ = { [Symbol.asyncDispose]: close };
+    refuseAdministrators(bus);
+    await bus.flush();
+    const bucket = await createBucket('wrong');
+    await expect(bucket.put('a', '1')).rejects.toThrow(/--account application/);
+    const restore = await ask(admin, '$JS.troupe-apps.API.STREAM.RESTORE.A', {
+      config: { name: 'A' },
+      state: {},
+    });
+    expect(restore.error.description).toMatch(/--account application/);
+    const { streams } = await jetstreamManager(owner);
+    for (const task of [() => streams.add({ name: 'A' }), () => streams.delete('KV_wrong')])
+      await expect(task()).rejects.toThrow(/--js-domain troupe-apps/);
+  });
+
+  test("the revocation of all pods' credentials ends no other, and admits the next pod", async () => {
+    const { publicKey, upTo } = revocationsOf(withLastingRevoked(undefined, Date.now()))[0]!;
+    const { client } = await pod('lost', 'worker', upTo);
+    await nats.publish(['applicationAccount'], { [publicKey]: upTo });
+    await client.closed();
+    await expect(pod('lost', 'worker', upTo)).rejects.toThrow(/Authorization/i);
+    for (const other of [owner, await nats.direct({}), (await pod('new', 'worker', upTo + 1)).client])
+      await expect(other.flush()).resolves.toBeUndefined();
   });
 
   test("the application account reaches no other inbox of the cluster's account", async () => {

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { decode as decodeJwt } from '@nats-io/jwt';
 import { loadOrCreateSeeds, prepareTrust } from '../../../daemon/nats-server/trust-files.ts';
-import { servePurges } from '../../../daemon/signing/purges.ts';
+import { refuseAdministrators, servePurges } from '../../../daemon/signing/purges.ts';
 import { refusalOf } from '../../../drivers/network/nats-isolation/rules.ts';
 import { Users } from '../../../drivers/network/nats-isolation/users.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
@@ -21,6 +21,7 @@ import {
 } from '../../../messaging/nats/trust.ts';
 import { privateKeyOf, signNonce } from '../../../messaging/nats/user-key.ts';
 import { serverPaths } from '../../../messaging/nats-server/configuration.ts';
+import { coversSubject } from '../../../schemas/access/nats-grant.ts';
 
 /** `refused`, or what JetStream receives. */
 function outcomeOf(verb: string, body: unknown, more = {}): unknown {
@@ -31,7 +32,7 @@ function outcomeOf(verb: string, body: unknown, more = {}): unknown {
     publish: (to: string, data: Uint8Array, _: unknown, reply: string) =>
       (outcome = [to, decode(data), reply]),
     subscribe: (pattern: string, serve: (message: object) => void) =>
-      subject.startsWith(pattern.slice(0, -1)) && serve({ ...message, respond: () => (outcome = 'refused') }),
+      coversSubject(pattern, subject) && serve({ ...message, respond: () => (outcome = 'refused') }),
   };
   servePurges(bus as never, 'private');
   return outcome;
@@ -63,17 +64,37 @@ test.each([
 });
 
 test.each([undefined, '$JS.ACK.a.b.1.1.1.1.0'])(
-  'a host ignores a restore with the reply subject %s',
+  'a host ignores a restore or purge with the reply subject %s, which no client has requested',
   (reply) => {
     expect(outcomeOf('RESTORE.ORDERS', {}, { reply })).toBeUndefined();
+    expect(outcomeOf('PURGE.KV_a', { filter: '$KV.a.key' }, { reply })).toBeUndefined();
   },
 );
+
+test.each(['CREATE.KV_a', 'DELETE.KV_a', 'SNAPSHOT.KV_a', 'MSG.DELETE.KV_a'])('a host refuses %s', (verb) => {
+  expect(outcomeOf(verb, { filter: '$KV.a.key' })).toBe('refused');
+});
+
+test("a host refuses an administrator's puts and restores, and names the context for them", () => {
+  const errors: unknown[] = [];
+  const subscribe = (subject: string, serve: (message: object) => void) =>
+    serve({ respond: (data: Uint8Array) => errors.push([subject, (decode(data) as any).error.description]) });
+  refuseAdministrators({ subscribe } as never);
+  expect(errors).toEqual([
+    ['$JS.troupe-apps.API.$KV.>', expect.stringMatching(/write to a bucket.*--account application/)],
+    [
+      '$JS.troupe-apps.API.STREAM.RESTORE.*',
+      expect.stringMatching(/restore a stream.*--account application/),
+    ],
+  ]);
+});
 
 test("the cluster's account imports only the administrator's inbox, and neither acknowledgements nor restores", async () => {
   const { accounts, account } = await buildTrustConfig(newSeeds(), 'spec');
   const subjects = claimsIn<any>(accounts[account]!).nats.imports.map(
     (one: any) => one.local_subject ?? one.subject,
   );
+  expect(subjects.join().match(/STREAM\.(RESTORE|SNAPSHOT)/g)).toEqual(['STREAM.SNAPSHOT']);
   expect(subjects.filter((subject: string) => !/^\$JS\.(troupe-apps|ACK\.api)\./.test(subject))).toEqual([
     '$TROUPE.PROBE.>',
     '$TROUPE.PROBE2.>',
