@@ -94,6 +94,24 @@ function account(name: string, values: Record<string, string>) {
   };
 }
 
+/** Gives the account more access every 5 s, until the result is disposed. Its pods move to new connections each time. */
+function keepAddingAccess(declared: ReturnType<typeof account>): AsyncDisposable {
+  const { annotations } = declared.metadata;
+  const subjects: string[] = [annotations['nats.troupe.dev/publish'] ?? []].flat();
+  let applied: Promise<unknown> | undefined;
+  const timer = setInterval(() => {
+    subjects.push(`added.${subjects.length}`);
+    annotations['nats.troupe.dev/publish'] = subjects.join();
+    applied = apply(declared);
+  }, 5_000);
+  return {
+    async [Symbol.asyncDispose]() {
+      clearInterval(timer);
+      await applied;
+    },
+  };
+}
+
 /** The guide's Deployment, with the account of this name. Without a program, its pods only wait. */
 async function deploy(name: string, count: number, program?: string) {
   const deployment = JSON.parse(JSON.stringify(manifest(GUIDE, 0)[1]).replaceAll('bookings', name));
@@ -254,10 +272,12 @@ describe("the README's program", () => {
     }
   });
 
-  test("another pod's actor calls the kind, and its watch continues across a renewal", async () => {
+  test("another pod's actor calls the kind, and its watch continues on a new connection", async () => {
     const grant = { kinds: kinds('agencies'), calls: kinds('bookings'), watches: kinds('bookings') };
-    await apply(account('agency', { ...grant, lifetime: '10s' }));
+    const agency = account('agency', { ...grant, lifetime: '10s' });
+    await apply(agency);
     const [pod] = await deploy('agency', 1);
+    await using _ = keepAddingAccess(agency);
     expect(await run(pod!.name, 'agency')).toMatchObject({ stdout: 'booked\n', stderr: '' });
   });
 
@@ -318,6 +338,7 @@ describe("the README's program", () => {
 
 describe('two replicas whose credentials last 10 seconds', () => {
   let sensor: NatsConnection;
+  let declared: ReturnType<typeof account>;
   const stored = async (stream: string) =>
     (await (await jetstreamManager(sensor)).streams.info(stream)).state.messages;
 
@@ -330,13 +351,14 @@ describe('two replicas whose credentials last 10 seconds', () => {
       lifetime: '10s',
     };
     Object.assign(devices.metadata.annotations, account('', more).metadata.annotations);
-    await apply(devices);
+    declared = devices;
+    await apply(declared);
     await apply(account('sensor', { publish: 'devices.>', streams: 'ALERTS,LATE' }));
     replicas = await deploy('devices', 2, 'service');
     sensor = (await asPod((await deploy('sensor', 1))[0]!.name, 'context.json user.creds')).connection;
   });
 
-  test('renewals lose no request or stream message, move no actor and abort no work', async () => {
+  test('renewals and new connections lose no request or stream message, move no actor and abort no work', async () => {
     const add = async (at: number, id: string) =>
       (await post(replicas[at % 2]!.url, `counters/${id}/ask`, { type: 'add' })).reply.output;
     let probes = 0;
@@ -345,6 +367,7 @@ describe('two replicas whose credentials last 10 seconds', () => {
       'both replicas have actors',
       async () => owners.add((await add(0, `p${probes++}`)).pod).size === 2 || undefined,
     );
+    await using _ = keepAddingAccess(declared);
     let isWorking = true;
     const work = post(replicas[0]!.url, 'counters/slow/ask', { type: 'work', input: 22_000 }).finally(() => {
       isWorking = false;
@@ -432,14 +455,16 @@ describe('two replicas whose credentials last 10 seconds', () => {
   afterAll(() => cluster.client.delete('deployments', 'shop/devices'));
 });
 
-test('the assistant example answers through one isolated pod, and a page follows its log on another across a renewal', async () => {
+test('the assistant example answers through one isolated pod, and a page follows its log on another across new connections', async () => {
   await createStream(natsObject('Stream', 'notices', { name: 'NOTICES', subjects: ['notices.*'] }));
-  await apply(account('assistant', { kinds: kinds('chats'), streams: 'NOTICES', lifetime: '10s' }));
+  const assistant = account('assistant', { kinds: kinds('chats'), streams: 'NOTICES', lifetime: '10s' });
+  await apply(assistant);
   const [first, second] = (await deploy('assistant', 2, 'assistant')).map(({ url }) => url);
   const headers = { cookie: 'user=ada' };
   const say = (text: string) => post(first!, 'chats/ada:a/ask?until=idle', { type: 'say', text }, headers);
   await say('Hello');
   const log = await fetch(`${second}/actors/chats/ada:a/log/watch`, { headers });
+  await using _ = keepAddingAccess(assistant);
   await setTimeout(10_000);
   await say('Count to 5');
   let text = '';
