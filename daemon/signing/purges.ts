@@ -108,7 +108,7 @@ interface PurgeOptions {
   readonly connection: () => { readonly servers: readonly string[]; readonly ca?: string };
 }
 
-export function keepServingPurges(options: PurgeOptions): { stop(): void } {
+export function keepServingPurges(options: PurgeOptions, connect = connectToAccount): { stop(): void } {
   const { world, view, seeds, connection } = options;
   let current: { readonly settings: string; readonly nats: NatsWorld } | undefined;
   let isStopped = false;
@@ -148,7 +148,7 @@ export function keepServingPurges(options: PurgeOptions): { stop(): void } {
   return { stop };
 }
 
-async function connect({ world, seeds, connection }: PurgeOptions): Promise<NatsWorld> {
+async function connectToAccount({ world, seeds, connection }: PurgeOptions): Promise<NatsWorld> {
   const privateApi = privateApplicationApi(seeds());
   // The user's key exists only in this process, so there is no file to rotate or revoke.
   const { publicKey, seed } = newUser();

@@ -39,13 +39,20 @@ export function addressOf(url: URL): ServerAddress {
 
 /** Closes connections that the node has accepted, at a quiet moment if one comes soon. */
 export async function closeAccepted(sockets: readonly Socket[]): Promise<void> {
-  const traffic = () => sockets.reduce((sum, one) => sum + one.bytesRead + one.bytesWritten, 0);
-  await untilQuiet(async () => {
-    const before = traffic();
-    await sleep(QUIET_MS);
-    return traffic() === before;
-  });
+  await untilPause(() => sockets.reduce((sum, one) => sum + one.bytesRead + one.bytesWritten, 0), sleep);
   for (const socket of sockets) socket.destroySoon();
+}
+
+/** Resolves in a pause of the traffic, if one comes soon. The pod's own requests then likely have their replies. */
+export function untilPause(
+  carriedBytes: () => number,
+  wait: (ms: number) => Promise<unknown>,
+): Promise<void> {
+  return untilQuiet(async () => {
+    const before = carriedBytes();
+    await wait(QUIET_MS);
+    return carriedBytes() === before;
+  });
 }
 
 /** The connections to the servers in the network namespace of a process. Errors: `SETUP`. */

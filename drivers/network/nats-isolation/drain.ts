@@ -6,9 +6,6 @@ import type { Requests } from './requests.ts';
 import { moment } from './tally.ts';
 
 const CHECK_MS = 10;
-/** A connection without traffic for this long probably waits for no reply. */
-const QUIET_MS = 50;
-const MAX_QUIET_WAIT_MS = 500;
 
 /** Ends the queue subscriptions of one pod's connections, and resolves when the server has the replies that it owes. */
 export async function drain(
@@ -34,14 +31,4 @@ export async function drain(
   await Promise.race([finish(), clock.sleep(withinMs, finished.signal)]);
   isOverdue = true;
   finished.abort();
-}
-
-/** Resolves in a pause of the traffic, if one comes soon. The pod's own requests then likely have their replies. */
-export async function untilQuiet(connections: readonly Connection[], clock: Clock): Promise<void> {
-  const carried = () => connections.reduce((sum, one) => sum + one.carriedBytes, 0);
-  for (let waitedMs = 0; waitedMs < MAX_QUIET_WAIT_MS; waitedMs += QUIET_MS) {
-    const before = carried();
-    await clock.sleep(QUIET_MS);
-    if (carried() === before) return;
-  }
 }

@@ -7,9 +7,10 @@ import type { Clock } from '../../../messaging/ports.ts';
 import { systemClock } from '../../../messaging/system/clock.ts';
 import type { PodCredential } from '../../../schemas/protocols/nats-identity.ts';
 import type { PodDrain, PodTraffic } from '../../../schemas/protocols/nats-traffic.ts';
+import { untilPause } from '../nats-connections.ts';
 import { ownAddresses } from '../pod-listeners.ts';
 import { Connection } from './connection.ts';
-import { drain, untilQuiet } from './drain.ts';
+import { drain } from './drain.ts';
 import { PodRecord } from './pod-record.ts';
 import { type OnRefusal, refuse } from './refusal.ts';
 import { type PoolOptions, ServerPool } from './server-pool.ts';
@@ -95,7 +96,8 @@ export class IsolationProxy {
     const pod = this.pods.get(uid);
     if (!pod) return;
     const open = [...pod.connections].flatMap(([connection, at]) => (at <= openAt ? [connection] : []));
-    await untilQuiet(open, clock);
+    const carriedBytes = () => open.reduce((sum, one) => sum + one.carriedBytes, 0);
+    await untilPause(carriedBytes, (ms) => clock.sleep(ms));
     const withinMs = pod.isOnlyReplica ? ONLY_REPLICA_DRAIN_MS : CLOSE_DRAIN_MS;
     await drain(open, pod.record.requests, { withinMs }, clock);
     for (const connection of open)

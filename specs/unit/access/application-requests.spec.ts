@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { decode as decodeJwt } from '@nats-io/jwt';
 import { loadOrCreateSeeds, prepareTrust } from '../../../daemon/nats-server/trust-files.ts';
-import { refuseAdministrators, servePurges } from '../../../daemon/signing/purges.ts';
+import { keepServingPurges, refuseAdministrators, servePurges } from '../../../daemon/signing/purges.ts';
 import { refusalOf } from '../../../drivers/network/nats-isolation/rules.ts';
 import { Users } from '../../../drivers/network/nats-isolation/users.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
@@ -22,6 +22,7 @@ import {
 import { privateKeyOf, signNonce } from '../../../messaging/nats/user-key.ts';
 import { serverPaths } from '../../../messaging/nats-server/configuration.ts';
 import { coversSubject } from '../../../schemas/access/nats-grant.ts';
+import { apiWorld } from '../../support/api-world.ts';
 
 /** `refused`, or what JetStream receives. */
 function outcomeOf(verb: string, body: unknown, more = {}): unknown {
@@ -87,6 +88,32 @@ test("a host refuses an administrator's puts and restores, and names the context
       expect.stringMatching(/restore a stream.*--account application/),
     ],
   ]);
+});
+
+test('a host is connected to the application account while anyone writes a bucket, with its current key', async () => {
+  const { host, client, until } = await apiWorld();
+  const { world, view } = host.kernel;
+  const state = { signer: 'first', open: [] as string[], dials: 0 };
+  const connect = async () => {
+    const { signer } = state;
+    state.dials += 1;
+    state.open.push(signer);
+    return { bus: {}, close: async () => state.open.splice(state.open.indexOf(signer), 1) };
+  };
+  const options = { world, view, seeds: () => state, connection: () => ({ servers: [] }) };
+  const purges = keepServingPurges(options as never, connect as never);
+  const openAfter = (ms: number) => until(world.clock.sleep(ms)).then(() => [...state.open]);
+  const put = () => until(world.bus.request('$JS.troupe-apps.API.$KV.a.b', encode({}), { timeoutMs: 100 }));
+  expect(await openAfter(100)).toEqual([]);
+  const metadata = { name: 'app', annotations: { 'nats.troupe.dev/buckets': 'a' } };
+  await until(client.apply({ apiVersion: 'v1', kind: 'ServiceAccount', metadata }));
+  expect(await openAfter(100)).toEqual(['first']);
+  state.signer = 'second';
+  expect([await openAfter(6_000), state.dials]).toEqual([['second'], 2]);
+  expect(decode((await put()).data)).toMatchObject({ error: { code: 403 } });
+  purges.stop();
+  expect(await openAfter(100)).toEqual([]);
+  await expect(put()).rejects.toMatchObject({ code: 'UNAVAILABLE' });
 });
 
 test("the cluster's account imports only the administrator's inbox, and neither acknowledgements nor restores", async () => {

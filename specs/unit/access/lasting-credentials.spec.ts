@@ -276,6 +276,42 @@ test('an agent of 0.12 gets a credential that expires, with the inbox and the ke
   expect([inboxPrefix, JSON.parse(creds)]).toMatchObject([`_INBOX.${uid}`, expected]);
 });
 
+test('a credential that expires is revoked with its pod, and forgotten after its expiry', async () => {
+  const { clock, view, state, declare, start, remove, userOf } = await cluster();
+  await declare({ ...SHORT, isolated: 'false' });
+  const { keyName, expiresAt } = userOf(await start('a'));
+  await remove('a');
+  expect([state.revoked, state.clusterPushes]).toEqual([{ [keyName]: Math.ceil(expiresAt! / 1_000) }, 0]);
+  await clock.advance(60_000);
+  expect(view.count('podcredentials')).toBe(1);
+  await clock.advance(40_000);
+  expect(view.count('podcredentials')).toBe(0);
+});
+
+test('a host that has stopped neither issues nor revokes', async () => {
+  const { clock, state, signing, askAs012, declare, start, remove } = await cluster();
+  await declare({});
+  const uid = await start('a');
+  signing.stop();
+  await expect(askAs012('a', uid)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+  await remove('a');
+  await clock.advance(20_000);
+  expect(state.revoked).toEqual({});
+});
+
+test("a running pod keeps its way to connect when its account's exemption changes", async () => {
+  const { clock, view, kept, declare, start, userOf } = await cluster();
+  await declare({});
+  const uid = await start('a');
+  await declare({ isolated: 'false' });
+  await clock.advance(3_000);
+  expect([kept.get(uid)!.isIsolated, userOf(uid).keyName, view.count('podcredentials')]).toEqual([
+    false,
+    'isolated-0',
+    1,
+  ]);
+});
+
 test('a full pool has no key', () => {
   const clock = { now: () => 2e12, monotonic: () => 0 };
   const keys = new LastingKeys({ view: { get() {}, onEach() {} }, clock } as never);

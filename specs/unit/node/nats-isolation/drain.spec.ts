@@ -154,3 +154,26 @@ test('a released pod loses its connections', async () => {
   proxy.release('pod');
   expect([pod, server, other.pod].map(({ isClosed }) => isClosed)).toEqual([true, true, false]);
 });
+
+test('before the proxy ends, every pod leaves its queue groups', async () => {
+  const { clock, connect, proxy, server, follow } = await service();
+  const other = await connect('other');
+  other.pod.send('SUB work q 7\r\n');
+  await clock.advance(0);
+  expect(await follow(proxy.drainAll(2_000))()).toBe(true);
+  expect([server.text, other.server.text]).toEqual([
+    expect.stringContaining('UNSUB 1'),
+    expect.stringContaining('UNSUB 7'),
+  ]);
+});
+
+test('a reply is awaited while any connection of the pod is open', async () => {
+  const { connect, proxy, pod, follow, receive } = await service();
+  const other = await connect();
+  await receive(request(1, 'a'));
+  const isDoneAfter = follow(proxy.drain('pod', OPTIONS));
+  pod.send(null);
+  expect(await isDoneAfter(100)).toBe(false);
+  other.pod.send(replyTo('a'));
+  expect(await isDoneAfter(10)).toBe(true);
+});
