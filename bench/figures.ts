@@ -33,3 +33,10 @@ export function scaled(size: number): number {
   if (!(scale > 0 && scale <= 1)) throw new Error('BENCH_SCALE must be above 0 and at most 1');
   return Math.max(1, Math.round(size * scale));
 }
+
+/** The names that an environment variable lists, or all. */
+export function selected(variable: string, all: readonly string[]): readonly string[] {
+  const names = process.env[variable]?.split(',') ?? all;
+  if (names.every((name) => all.includes(name))) return names;
+  throw new Error(`${variable} must list some of ${all.join(',')}`);
+}

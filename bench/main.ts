@@ -18,6 +18,7 @@ import { natsProxy } from './nats-proxy.ts';
 import { networkPolicies } from './network-policies.ts';
 import { addressLoss } from './outages/address.ts';
 import { memberGrowth, memberLoss } from './outages/members.ts';
+import { plannedEvents } from './outages/planned.ts';
 import { replicaRestart, upgrade } from './outages/restarts.ts';
 import { replicaScaling } from './replica-scaling.ts';
 import { versusRestate } from './restate/index.ts';
@@ -68,6 +69,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   'member-loss': memberLoss,
   'address-loss': addressLoss,
   'member-growth': memberGrowth,
+  'planned-events': plannedEvents,
   upgrade,
   'replica-restart': replicaRestart,
 };

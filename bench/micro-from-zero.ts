@@ -1,13 +1,8 @@
 // Measures the first reply of a NATS micro service that is at zero replicas, on one real node of `troupe up`.
-import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { dirname, join } from 'node:path';
 import type { Client } from '../client/index.ts';
-import { buildBusybox, buildPause } from '../lab/registry/images.ts';
-import { pullHandler } from '../lab/registry/memory-registry.ts';
 import { connect } from '../library/connect.ts';
 import { connectNats } from '../messaging/nats/index.ts';
 import type { Bus } from '../messaging/ports.ts';
@@ -17,6 +12,7 @@ import { packageFile } from '../messaging/system/package-files.ts';
 import { isConditionTrue } from '../schemas/conditions.ts';
 import { timed, troupe } from './command.ts';
 import { type Figure, quantile, scaled } from './figures.ts';
+import { startMirror } from './mirror.ts';
 
 const ROUNDS = 9;
 /** Before each turn, so that the work of the previous one has ended. */
@@ -140,18 +136,11 @@ async function measure(directory: string): Promise<Figure> {
 export async function microFromZero(): Promise<Figure[]> {
   const work = await mkdtemp('/tmp/troupe-bench-');
   const directory = join(work, 'cluster');
-  const images = [
-    { host: 'registry.k8s.io', repository: 'pause', tag: '3.6', image: await buildPause(work) },
-    { host: 'docker.io', repository: 'library/busybox', tag: 'latest', image: await buildBusybox(work) },
-  ];
-  const registry = createServer(pullHandler(images)).listen(0, '127.0.0.1');
+  using mirror = await startMirror();
   try {
-    await once(registry, 'listening');
-    const mirror = `--registry-mirror=http://127.0.0.1:${(registry.address() as AddressInfo).port}`;
-    await troupe(['up', '--detach', '--cluster', 'bench', '--directory', directory, mirror]);
+    await troupe(['up', '--detach', '--cluster', 'bench', '--directory', directory, mirror.flag]);
     return [await measure(directory)];
   } finally {
-    registry.close().closeAllConnections();
     await troupe(['down', '--yes', '--volumes', '--grace-period', '0', '--directory', directory]);
     await rm(work, { recursive: true, force: true });
   }

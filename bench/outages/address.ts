@@ -7,7 +7,7 @@ import { performance } from 'node:perf_hooks';
 import { readLab } from '../../lab/machines/lab.ts';
 import { addressIn, labPaths } from '../../lab/machines/plan.ts';
 import type { Figure } from '../figures.ts';
-import { troupe } from './computer.ts';
+import { listOf, troupe } from './computer.ts';
 import { Waits } from './waits.ts';
 
 const CALLERS = 6;
@@ -29,10 +29,7 @@ export async function addressLoss(): Promise<Figure[]> {
     const size = ['--nodes', '3', '--hosts', '3', '--nats', '3', '--shared'];
     await lab('up', ...size, '--image', 'busybox', '--profile', 'troupe');
     const address = addressIn(readLab(directory)!.segments[0]!, 200);
-    await run(
-      ['apply', '-f', '-'],
-      JSON.stringify({ apiVersion: 'v1', kind: 'List', items: objects(address) }),
-    );
+    await run(['apply', '-f', '-'], listOf(objects(address)));
     await run(['rollout', 'status', 'daemonset/web']);
     await using waits = new Waits(CALLERS, () => openConnection(address));
     await waits.untilCalm();

@@ -1,4 +1,5 @@
-// A state directory on loopback with a simulated node, in which a benchmark runs `troupe` as a user does.
+// A state directory on loopback, in which a benchmark runs `troupe` as a user does.
+import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { readMembership } from '../../daemon/members/list.ts';
@@ -9,10 +10,15 @@ import { poll } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { signalProcess } from '../../messaging/system/processes.ts';
 import { runProgram } from '../../messaging/system/programs.ts';
+import { type Mirror, startMirror } from '../mirror.ts';
 import { CLUSTER, type Target, withNewerServer } from '../testbed.ts';
 
 const COMMAND_MS = 240_000;
-const UP = ['up', '--detach', '--runtime', 'simulated', '--wait', '200s'];
+const UP = ['up', '--detach', '--wait', '200s'];
+const SIMULATED = '--runtime=simulated';
+
+/** A manifest with these objects. */
+export const listOf = (items: readonly object[]) => JSON.stringify({ apiVersion: 'v1', kind: 'List', items });
 
 /** Runs the command of the release whose entry point is `main`. Resolves to its output. */
 export async function troupe(args: readonly string[], input?: string, main = programPath()): Promise<string> {
@@ -29,6 +35,8 @@ export class Computer implements Disposable {
   readonly paths: StateDirectory;
   /** The entry point of the installed release. */
   main = programPath();
+  /** Only a node with real containers has one. */
+  #mirror: Mirror | undefined;
 
   constructor(name: string) {
     this.name = name;
@@ -52,7 +60,17 @@ export class Computer implements Disposable {
   }
 
   async up(): Promise<void> {
-    await this.run([...UP, '--cluster', CLUSTER, '--node', this.name]);
+    await this.run([...UP, this.#mirror?.flag ?? SIMULATED, '--cluster', CLUSTER, '--node', this.name]);
+  }
+
+  /** Starts a node with real containers in place of a simulated one. It needs root. */
+  async upWithContainers(): Promise<void> {
+    this.#mirror = await startMirror();
+    await this.up();
+  }
+
+  async apply(objects: readonly object[]): Promise<void> {
+    await troupe(['--context-file', this.paths.context, 'apply', '-f', '-'], listOf(objects), this.main);
   }
 
   /** Joins the others as members, one after the other. */
@@ -60,7 +78,7 @@ export class Computer implements Disposable {
     const [token] = /troupe1\.\S+/.exec(await this.run(['member', 'invite', '--listen', '127.0.0.1']))!;
     for (const other of others)
       await other.run(
-        [...UP, '--join', '--token-file', '-', '--node', other.name, '--listen', '127.0.0.1'],
+        [...UP, SIMULATED, '--join', '--token-file', '-', '--node', other.name, '--listen', '127.0.0.1'],
         token,
       );
     await this.untilMembersAreHealthy();
@@ -90,11 +108,18 @@ export class Computer implements Disposable {
     for (const pid of serverProcesses(this.paths.nats)) signalProcess(pid, 'SIGKILL');
   }
 
+  #removeContainers(mirror: Mirror): void {
+    mirror[Symbol.dispose]();
+    const down = ['down', '--yes', '--volumes', '--grace-period', '0', '--directory', this.paths.directory];
+    spawnSync(process.execPath, [this.main, ...down], { timeout: COMMAND_MS });
+  }
+
   readonly [Symbol.dispose] = (): void => {
     process.off('exit', this[Symbol.dispose]);
     // A running supervisor would start the others again.
     this.signal('SIGSTOP');
     this.signal('SIGKILL');
+    if (this.#mirror) this.#removeContainers(this.#mirror);
     if (process.env.KEEP) console.error(`the logs of ${this.name} are in ${this.paths.directory}`);
     else rmSync(this.paths.directory, { recursive: true, force: true, maxRetries: 5 });
   };

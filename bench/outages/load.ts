@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { clientOf } from '../../client/index.ts';
 import { connectApp } from '../../library/actors/index.ts';
 import type { Figure } from '../figures.ts';
+import type { PodLoad } from '../patterns/pod-load.ts';
 import { Tally } from '../restate/counter-handlers.ts';
 import { CLUSTER, connectTo, nextChildMessage, type Target } from '../testbed.ts';
 import { Waits } from './waits.ts';
@@ -24,8 +25,16 @@ export async function startReplica(target: Target): Promise<ChildProcess> {
   return child;
 }
 
-/** The figures `NAME-call` and `NAME-write`: the longest waits during and after `outage`. Baseline: those before it. */
-export async function measureOutage(name: string, target: Target, outage: () => unknown): Promise<Figure[]> {
+/**
+ * The figures `NAME-call` and `NAME-write`: the longest waits during and after `outage`. Baseline: those before it.
+ * With `pods`, also `NAME-pod`, and `NAME-pod-lost`, whose baseline is the number of their requests.
+ */
+export async function measureOutage(
+  name: string,
+  target: Target,
+  outage: () => unknown,
+  pods?: PodLoad,
+): Promise<Figure[]> {
   await using app = await connectApp({ nats: target, cluster: CLUSTER, kinds: [Tally] });
   const world = await connectTo(target, 'load');
   const client = clientOf({ ...world, cluster: CLUSTER });
@@ -39,15 +48,23 @@ export async function measureOutage(name: string, target: Target, outage: () => 
   await using calls = new Waits(CALLERS, call);
   await using writes = new Waits(CALLERS, write);
   const untilCalm = () => Promise.all([calls.untilCalm(), writes.untilCalm()]);
-  await untilCalm();
+  await Promise.all([untilCalm(), pods?.untilCalm()]);
   const baselines = { call: calls.longestMs, write: writes.longestMs };
   calls.reset();
   writes.reset();
+  const since = Date.now();
   await outage();
   await untilCalm();
-  return [
+  const figures: Figure[] = [
     { name: `${name}-call`, value: calls.longestMs, unit: 'ms', baseline: baselines.call },
     { name: `${name}-write`, value: writes.longestMs, unit: 'ms', baseline: baselines.write },
     { name: `${name}-failures`, value: calls.failures + writes.failures, unit: 'requests' },
+  ];
+  if (!pods) return figures;
+  const { sent, lost, waitMs } = await pods.lossesSince(since);
+  return [
+    ...figures,
+    { name: `${name}-pod`, value: waitMs, unit: 'ms' },
+    { name: `${name}-pod-lost`, value: lost.length, unit: 'requests', baseline: sent },
   ];
 }

@@ -4,7 +4,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { StoreAccounts } from '../../daemon/store/inventory.ts';
 import { poll } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/index.ts';
-import type { Figure } from '../figures.ts';
+import { type Figure, selected } from '../figures.ts';
+import { PodLoad } from '../patterns/pod-load.ts';
 import { CLUSTER, terminateChild } from '../testbed.ts';
 import { Computer } from './computer.ts';
 import { KIND, measureOutage, startReplica } from './load.ts';
@@ -24,6 +25,8 @@ interface Cluster {
   readonly victim: Computer;
   /** A service's credential, with which the replicas reach the store through the hosts. */
   readonly creds: string;
+  /** They run on the survivor. */
+  readonly pods: PodLoad;
 }
 
 /** `member-growth`: from the invitation until three members are healthy. */
@@ -41,12 +44,14 @@ export async function memberGrowth(): Promise<Figure[]> {
 export async function* memberLoss(): AsyncIterable<Figure> {
   const rounds = selected('ROUNDS', ROUNDS);
   const roles = selected('ROLES', ROLES);
+  using pods = new PodLoad();
   using survivor = new Computer('m1');
   using other = new Computer('m2');
   using victim = new Computer('m3');
-  await survivor.up();
+  await survivor.upWithContainers();
   await survivor.addMembers([other, victim]);
-  const cluster = { survivor, victim, creds: await survivor.credentialFor(KIND) };
+  await survivor.apply(pods.pair(survivor.name));
+  const cluster = { survivor, victim, pods, creds: await survivor.credentialFor(KIND) };
   for (const round of rounds) {
     for (const member of round === 'shuffled' ? [survivor, other, victim] : []) {
       member.killServer();
@@ -60,7 +65,7 @@ export async function* memberLoss(): AsyncIterable<Figure> {
 async function measureLoss(
   name: string,
   role: string,
-  { survivor, victim, creds }: Cluster,
+  { survivor, victim, creds, pods }: Cluster,
 ): Promise<Figure[]> {
   const { target } = role === 'connected' ? victim : survivor;
   const count = role === 'replica' ? 2 : 1;
@@ -68,10 +73,11 @@ async function measureLoss(
   const [, lostReplica] = replicas;
   try {
     await moveLeaders(role === 'leader' ? victim : survivor);
-    return await measureOutage(name, target, () => {
+    const freeze = () => {
       victim.signal('SIGSTOP');
       lostReplica?.kill('SIGSTOP');
-    });
+    };
+    return await measureOutage(name, target, freeze, pods);
   } finally {
     lostReplica?.kill('SIGKILL');
     victim.signal('SIGCONT');
@@ -92,10 +98,4 @@ async function moveLeaders({ paths, server, target }: Computer): Promise<void> {
   const policy = { clock: store.clock, delayMs: 500, withinMs: 60_000 };
   if (!(await poll(policy, undefined, () => leadsAll().catch(() => false))))
     throw new Error(`${server} did not become the leader of all streams`);
-}
-
-function selected(variable: string, all: readonly string[]): readonly string[] {
-  const names = process.env[variable]?.split(',') ?? all;
-  if (names.every((name) => all.includes(name))) return names;
-  throw new Error(`${variable} must list some of ${all.join(',')}`);
 }

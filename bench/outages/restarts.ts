@@ -5,6 +5,7 @@ import { performance } from 'node:perf_hooks';
 import { programPath } from '../../daemon/supervision/roles.ts';
 import { connectApp } from '../../library/actors/index.ts';
 import type { Figure } from '../figures.ts';
+import { PodLoad } from '../patterns/pod-load.ts';
 import { Tally } from '../restate/counter-handlers.ts';
 import { CLUSTER, openTestbed, terminateChild } from '../testbed.ts';
 import { Computer } from './computer.ts';
@@ -15,16 +16,21 @@ const ACTORS = 12;
 
 /** `upgrade`: a stop that keeps the containers, and a start. The old release is BENCH_BASELINE, or this one. */
 export async function upgrade(): Promise<Figure[]> {
+  using pods = new PodLoad();
   using computer = new Computer('m1');
   const earlier = process.env.BENCH_BASELINE;
   if (earlier) computer.main = resolve(earlier, 'dist/bin/main.js');
-  await computer.up();
+  await computer.upWithContainers();
+  await computer.apply(pods.pair(computer.name));
   const replica = await startReplica({ ...computer.target, creds: await computer.credentialFor(KIND) });
-  return await measureOutage('upgrade', computer.target, async () => {
+  const restart = async () => {
     computer.main = programPath();
     await computer.run(['stop', '--keep-containers']);
     await computer.up();
-  }).finally(() => terminateChild(replica));
+  };
+  return await measureOutage('upgrade', computer.target, restart, pods).finally(() =>
+    terminateChild(replica),
+  );
 }
 
 /**

@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { type Losses, PodLoad } from '../../bench/patterns/pod-load.ts';
 import { namesIn } from '../../daemon/state/state-files.ts';
 import { killMachine } from '../../lab/machines/lab.ts';
 import { addressIn, labPaths, registryUrl, uplinkAddress } from '../../lab/machines/plan.ts';
@@ -30,6 +31,7 @@ jest.setTimeout(600_000);
 const HELM = condaProgram('helm');
 const MEMBERS = ['n1', 'n2', 'n3'];
 const FAILOVER_MS = 15_000;
+const NATS_FAILOVER_MS = 8_000;
 const RECOVERY_MS = 90_000;
 const INTERVAL_MS = 200;
 /** A page that takes longer has failed. */
@@ -51,6 +53,9 @@ let traffic: Promise<unknown> | undefined;
 const pages: { sentAt: number; response: Promise<string> }[] = [];
 /** The failed pages of each stage. They are judged last, so that they do not end the week. */
 const failures: Record<string, { atMs: number; body: string }[]> = {};
+/** A pod on each of the two other machines: one calls the other over NATS. */
+const natsPods = new PodLoad();
+const natsLosses: Record<string, Losses> = {};
 const acknowledged: number[] = [];
 const failedOrders: string[] = [];
 let beforeSnapshot: number[];
@@ -203,6 +208,7 @@ afterAll(async () => {
   isRunning = false;
   await traffic;
   await s3?.[Symbol.asyncDispose]();
+  using _records = natsPods;
   expect(await lab?.remove().finally(() => rmSync(home, { recursive: true }))).toEqual([]);
 });
 
@@ -228,6 +234,9 @@ step('the shop takes orders through Traefik', async () => {
   survivor = MEMBERS.find((name) => name !== lost)!;
   await troupe(`label node ${lost} database=allowed`);
   await troupe('rollout status daemonset/traefik -n traefik --timeout 3m');
+  const other = MEMBERS.findLast((name) => name !== lost)!;
+  for (const object of natsPods.pair(survivor, other)) await lab.client.apply(JSON.stringify(object));
+  await natsPods.untilCalm();
   traffic = Promise.all([browse(), order()]);
   await untilOrdersSucceed();
   pages.length = 0;
@@ -242,7 +251,7 @@ step('a snapshot fails no request', async () => {
 });
 
 step('the machine with the database and the address loses power, and `why` names the remedy', async () => {
-  const lostAt = performance.now();
+  const [lostAt, since] = [performance.now(), Date.now()];
   await killMachine(lab.plan, lab.plan.machines[MEMBERS.indexOf(lost)]!, { clock: systemClock() });
   const isUnreachable = async () => {
     const node = await read('nodes', lost).catch(() => undefined);
@@ -251,6 +260,7 @@ step('the machine with the database and the address loses power, and `why` names
   await until('the node is unreachable', isUnreachable, RECOVERY_MS);
   failures.loss = await failedPages(lostAt);
   beforeRestore = acknowledged.length;
+  natsLosses.loss = await natsPods.lossesSince(since);
   expect((await lab.troupe('why', 'pod/db-0', '-n', 'shop')).stdout).toContain('troupe volume restore');
 });
 
@@ -278,7 +288,7 @@ step('one command brings the database back', async () => {
 step('a rolling upgrade restarts no container', async () => {
   const containers = async () =>
     (await lab.client.list('pods')).items.map(({ status }: any) => status.containerStatuses[0].containerID);
-  const before = await containers();
+  const [before, since] = [await containers(), Date.now()];
   failedOrders.length = 0;
   for (const member of MEMBERS) {
     const stoppedAt = performance.now();
@@ -290,7 +300,9 @@ step('a rolling upgrade restarts no container', async () => {
   }
   await untilOrdersSucceed();
   failures.upgrade = await failedPages();
-  expect([await containers(), new Set(before).size]).toEqual([before, 7]);
+  expect([await containers(), new Set(before).size]).toEqual([before, 9]);
+  natsLosses.upgrade = await natsPods.lossesSince(since);
+  await troupe('delete deployments caller service');
 });
 
 step('every order from before the snapshot and from after the restore is there', async () => {
@@ -307,6 +319,15 @@ test('no page failed that was requested over 15 s after the power cut', () => {
 
 test('the upgrade failed no page and no order', () => {
   expect([failures.upgrade, failedOrders]).toEqual([[], []]);
+});
+
+test('the pods that use NATS lost no request in the power cut, and had replies within 8 s in the upgrade', () => {
+  const { loss, upgrade } = natsLosses as { loss: Losses; upgrade: Losses };
+  console.log(
+    `The upgrade lost ${upgrade.lost.length} of ${upgrade.sent} NATS requests. The longest wait was ${upgrade.waitMs} ms.`,
+  );
+  expect(loss.lost).toEqual([]);
+  expect(Math.max(loss.waitMs, upgrade.waitMs)).toBeLessThan(NATS_FAILOVER_MS);
 });
 
 step('recovery: a bad migration is rolled back, although the command is killed', async () => {
