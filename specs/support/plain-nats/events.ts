@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { readMembership } from '../../../daemon/members/list.ts';
 import { nodeResourceNames, statePaths } from '../../../daemon/state/state-directory.ts';
 import { isAlive, roleProcesses, serverProcesses } from '../../../daemon/supervision/roles.ts';
 import { natsProxyProcesses } from '../../../drivers/computer/nats-proxy-process.ts';
@@ -51,15 +52,19 @@ async function mirrorRestart({ pods, plain }: Scene, signal: NodeJS.Signals, res
   await Promise.all([mirror(), restart()]);
 }
 
-/** The index of the server to which the caller is connected. */
-function callersServer({ records }: Side): number {
-  const { server } = records.lines('connected').findLast(({ process }) => process.startsWith('caller'))!;
-  return Number(/n(\d)/.exec(server!)![1]) - 1;
+/** On each side, where the server is to which the caller is connected. */
+function callersServers({ pods, plain, machines }: Scene) {
+  const [ours, theirs] = [pods, plain].map(
+    ({ records }) =>
+      records.lines('connected').findLast(({ process }) => process.startsWith('caller'))!.server,
+  );
+  const member = machines.find(({ directory }) => readMembership(statePaths(directory).nats)?.self === ours);
+  return { machine: member ?? machines[0]!, server: plain.servers.find(({ name }) => name === theirs)! };
 }
 
 async function freeze(scene: Scene, ms: number): Promise<void> {
-  const pid = serverOf(scene.machines[callersServer(scene.pods)]!);
-  const server = scene.plain.servers[callersServer(scene.plain)]!;
+  const { machine, server } = callersServers(scene);
+  const pid = serverOf(machine);
   for (const signal of ['SIGSTOP', 'SIGCONT'] as const) {
     process.kill(pid, signal);
     server.signal(signal);
@@ -190,9 +195,8 @@ export const LOST_SERVER: Event = {
   title: "the clients' server is lost",
   chance: 'leaders',
   promises: ['replies within 8 s'],
-  async happen({ pods, plain, machines }) {
-    const machine = machines[callersServer(pods)]!;
-    const server = plain.servers[callersServer(plain)]!;
+  async happen(scene) {
+    const { machine, server } = callersServers(scene);
     const { pid: supervisor } = roleProcesses(machine.directory).find(({ role }) => role === 'up')!;
     process.kill(supervisor, 'SIGSTOP');
     process.kill(serverOf(machine), 'SIGKILL');

@@ -15,7 +15,7 @@ const RECONNECT_MS = 2_200;
 const ELECTION_MS = 10_000;
 /** nats.js replaces a lost pull or ordered consumer after two missed heartbeats. */
 const HEARTBEATS_MS = 45_000;
-const SETTLE_MS = 60_000;
+const SETTLE_MS = 90_000;
 
 export interface Side {
   readonly records: Records;
