@@ -8,6 +8,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { authorizationOf, boundedCaller } from './authorization.ts';
 import { answerCaller, answerPage, type Call } from './calls.ts';
 import type { Topic } from './channels.ts';
+import { credentialsIn, OF_PAGE, watchingHeaders } from './credentials.ts';
 import { readPublicLog } from './log-channel.ts';
 import { openApiOf } from './openapi.ts';
 import {
@@ -21,7 +22,6 @@ import {
 import { type HandlerParts, type Services, servicesOf } from './parts.ts';
 import {
   type BodyReader,
-  credentialsIn,
   decodedSegment,
   eventIn,
   lastEventIdIn,
@@ -116,7 +116,10 @@ class Routes {
     const wait = waitIn(searchParams, verb ?? 'get');
     const event = method === 'POST' ? await eventIn(request, limits.bodyBytes, body) : undefined;
     const access: Access = event ? { ...actor, action: 'send', event } : { ...actor, action: 'read' };
-    const { refusal, caller } = await authorizationOf(this.#services.settings, request, access);
+    const authorize = () => authorizationOf(this.#services.settings, request, access);
+    const [{ refusal, caller }, read] = request.headers.has('idempotency-key')
+      ? await watchingHeaders(request, authorize)
+      : [await authorize(), []];
     if (refusal) return refusal;
     if (event && isInternalMethod(definition, event.type))
       return forbiddenResponse(internalMethodText(event.type));
@@ -137,8 +140,9 @@ class Routes {
     const requestId = requestIdIn(request, event, caller);
     // Only a call with a key can be repeated in a stream.
     const page = requestId === undefined ? undefined : pageIn(request);
-    // A page's keys are random. Any other key can also be chosen by another user.
-    const credentials = requestId && !page && !caller ? credentialsIn(request, requestId) : undefined;
+    let credentials: string | undefined;
+    if (requestId && !caller)
+      credentials = page ? OF_PAGE : credentialsIn(request, searchParams, read, requestId);
     // During a deploy, only the actor may know that a new method is internal.
     const mustBePublic = definition.kind.functions?.has(event.type) === false || undefined;
     const call: Call = {

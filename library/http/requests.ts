@@ -106,14 +106,6 @@ export function requestIdIn(
   return `http/${sha256(JSON.stringify(parts)).slice(0, 32)}`;
 }
 
-/** A digest that tells users apart if `authorize` does not name them. The request ID is its salt. */
-export function credentialsIn({ headers }: Request, requestId: string): string {
-  return sha256(JSON.stringify([requestId, headers.get('authorization'), headers.get('cookie')])).slice(
-    0,
-    32,
-  );
-}
-
 /** Other parameters are left to `authorize`, which may read a token from one. */
 export function waitIn(query: URLSearchParams, verb: string): { until?: string[]; withinMs?: number } {
   const [until, within] = [query.getAll('until'), query.get('withinMs')];

@@ -1,6 +1,7 @@
 // A request ID stands for one request: its repeat gets the first outcome, and another request under it is refused.
 import { defineHandlers, defineKind, serve } from 'troupe/actors';
 import { assign, createMachine } from 'xstate';
+import { PAGE } from '../../../schemas/custom/page-protocol.ts';
 import { meteredService } from '../../support/growth/service.ts';
 import { unchecked } from '../../support/unchecked-inputs.ts';
 
@@ -42,9 +43,9 @@ async function start(options = {}) {
   const warnings: unknown[][] = [];
   const logger = { debug() {}, info() {}, warn: (...line: unknown[]) => warnings.push(line), error() {} };
   const app = await serve({ kinds: [Wallet, Invoice], time: 'virtual', logger });
-  const post = async (authorize: any, input: object, headers: object) => {
+  const post = async (authorize: any, input: object, headers: object, query = '') => {
     const response = await app.handler({ authorize })(
-      new Request('http://shop/actors/wallets/w/ask', {
+      new Request(`http://shop/actors/wallets/w/ask${query}`, {
         method: 'POST',
         body: JSON.stringify({ type: 'mutation', input }),
         headers: { 'content-type': 'application/json', 'idempotency-key': '1', ...headers },
@@ -136,6 +137,33 @@ describe('another user with the same ID and input', () => {
         message: expect.stringContaining('credentials'),
       });
     }
+  });
+
+  test('is told apart by a header that authorize reads, and by no other', async () => {
+    await using shop = await start();
+    const authorize = async ({ headers }: Request) => (await headers.get('X-Api-Key')) !== null;
+    const post = (user: string, trace: string) =>
+      shop.post(authorize, { cents: 5 }, { 'x-api-key': user, 'x-request-id': trace });
+    const replies = [await post('ada', '1'), await post('bob', '2'), await post('ada', '3')];
+    expect(replies).toMatchObject([{ reply: { output: 5 } }, { status: 422 }, { reply: { output: 5 } }]);
+  });
+
+  test('is told apart by a query parameter, unless that is one of a wait', async () => {
+    await using shop = await start();
+    const post = (query: string) => shop.post(() => true, { cents: 5 }, {}, `?until=idle&${query}`);
+    const replies = [await post('token=ada'), await post('token=bob'), await post('token=ada&withinMs=9')];
+    expect(replies.map(({ status }) => status)).toEqual([200, 422, 200]);
+  });
+
+  test('is told apart as a page, whose own cookies can change', async () => {
+    await using shop = await start();
+    const post = (headers: object) => shop.post(() => true, { cents: 5 }, headers);
+    await post({ cookie: 'ada' });
+    expect(await post({ cookie: 'bob', accept: PAGE })).toMatchObject({ status: 422 });
+    for (const cookie of ['bob', 'renewed'])
+      expect(await post({ cookie, accept: PAGE, 'idempotency-key': 'random' })).toMatchObject({
+        reply: { output: 10 },
+      });
   });
 
   test('has IDs of its own if authorize names it, whatever its credentials are', async () => {
