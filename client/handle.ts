@@ -10,7 +10,7 @@ import type {
 import { HEADER, isReply } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
 import { appliedWithoutResult } from '../messaging/outcome.ts';
-import { checkSentOnce } from '../messaging/system/running-handler.ts';
+import { checkSentOnce } from '../messaging/system/repeated-work.ts';
 import { waitForActor } from '../messaging/system/waiter.ts';
 import { checkedOptions } from '../messaging/verb-options.ts';
 import { retryWarnings } from '../schemas/custom/failure-text.ts';

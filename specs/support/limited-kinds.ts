@@ -32,9 +32,9 @@ export async function started(options: object = {}, ...more: any[]) {
     await it.world.clock.sleep(ms);
     use.now -= 1;
   };
-  const start = (id: string, script: string, input?: unknown) =>
+  const start = (id: string, script: string, ...input: [unknown?]) =>
     Left.of(it.api, id)
-      .run([script, input], { withinMs: 20_000 })
+      .run([script, ...input], { withinMs: 20_000 })
       .catch((error) => error.code);
   const each = (count: number, script: string) =>
     it.run(Promise.all(Array.from({ length: count }, (_, at) => start(`a${at}`, script))));

@@ -4,6 +4,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { LogQuery, LogRange } from '../../../messaging/actor-log.ts';
 import { asTroupeError } from '../../../messaging/envelope.ts';
+import { runAsRepeated } from '../../../messaging/system/repeated-work.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { requestsDryRun } from '../../../messaging/verb-options.ts';
 import { backOff } from '../../../schemas/back-off.ts';
@@ -75,7 +76,7 @@ export class EffectRunner {
     const signalOfResult = signal && this.hooks!.started(effect, signal);
     // The result is queued in the mailbox before the effect counts as finished.
     const call = () => perform(effect.params, scope);
-    const start = this.hooks ? () => this.runAsUsers(span, signal, call) : call;
+    const start = this.hooks ? () => this.runAsUsers(effect, span, signal, call) : call;
     return this.run(effect, origin, span, start, signalOfResult, scope.account).finally(end);
   }
 
@@ -95,14 +96,18 @@ export class EffectRunner {
 
   /** A move would abort an entry effect, so it waits for one whose state is active. */
   private runAsUsers<T>(
+    { type }: Effect,
     span: Span | undefined,
     signal: AbortSignal | undefined,
     call: () => Promise<T>,
   ): Promise<T> {
-    const result = runUserCode(span, call);
-    if (signal?.aborted !== false) return result;
+    if (signal?.aborted !== false) return runUserCode(span, call);
+    let hasEnded = false;
+    const work = { sort: 'effect', name: type, hasEnded: () => hasEnded } as const;
+    const result = runUserCode(span, () => runAsRepeated(work, call));
     const allowMove = this.host.departures.begin(this.actor.id);
     const end = () => {
+      hasEnded = true;
       signal.removeEventListener('abort', end);
       allowMove();
     };

@@ -290,6 +290,7 @@ export class Invocations implements StepRuntime {
       stored: () => this.current.record.actor.machine,
       // A callback keeps its permit, since it has other work while it waits.
       waiter: run.logic === 'promise' ? permit : undefined,
+      promise: run.logic === 'promise' && !this.owner.definition.handlers ? run.work.name : undefined,
       read: () => this.read(),
       report: (report) => this.report(report),
     });

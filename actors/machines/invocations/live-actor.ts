@@ -4,6 +4,7 @@
 import { type AnyEventObject, type AnyStateMachine, createActor } from 'xstate';
 import type { World } from '../../../messaging/ports.ts';
 import type { InvocationResult } from '../../../messaging/simulated-invocation.ts';
+import { runAsRepeated } from '../../../messaging/system/repeated-work.ts';
 import { runAsWaiter, type Waiter } from '../../../messaging/system/waiter.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import type { ActorRecord, Ref, StoredMachine } from '../../runtime/index.ts';
@@ -26,6 +27,8 @@ export interface InvocationStart {
 export interface LiveActorHost extends InvocationStart {
   scope(): EffectScope;
   readonly waiter: Waiter | undefined;
+  /** Its name, if it is a promise of the user's machine. */
+  readonly promise: string | undefined;
   /** The last committed state. */
   stored(): StoredMachine | undefined;
   read(): ActorReader;
@@ -109,7 +112,10 @@ export class LiveActor {
       },
       error: (error: unknown) => onResult({ error }),
     });
-    runAsWaiter(host.waiter, () => actor.start());
+    const start = () => runAsWaiter(host.waiter, () => actor.start());
+    const hasEnded = () => actor.getSnapshot().status !== 'active';
+    if (host.promise === undefined) start();
+    else runAsRepeated({ sort: 'invocation', name: host.promise, hasEnded }, start);
   }
 
   send(event: AnyEventObject): void {

@@ -28,7 +28,7 @@
 import { asTroupeError, HEADER, statusOf } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
 import { asFinal, isRefusal } from '../../../messaging/outcome.ts';
-import { outsideHandler } from '../../../messaging/system/running-handler.ts';
+import { outsideRepeated } from '../../../messaging/system/repeated-work.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Behavior, Decider, Decision } from '../behavior.ts';
@@ -157,7 +157,7 @@ export class Activation implements GroupingActor {
   remember(name: string, type: string, reply: RememberedReply): void {
     if (!this.requests.receipts.remember(name, type, reply) || reply.term === 'brief') return;
     this.hasRemembered = true;
-    if (!this.isProcessing) void outsideHandler(() => this.drainMailbox());
+    if (!this.isProcessing) void outsideRepeated(() => this.drainMailbox());
   }
 
   deliver(given: ActorMessage): void {
@@ -171,7 +171,7 @@ export class Activation implements GroupingActor {
     const logged = this.host.messageLog?.received(this.key, message, this);
     const received = this.decider.receive?.(logged ?? message) ?? logged ?? message;
     const queued = received.options?.acks ? this.requests.withDeliveryHeader(received) : received;
-    if (this.mailbox.push(queued) && !this.isProcessing) void outsideHandler(() => this.drainMailbox());
+    if (this.mailbox.push(queued) && !this.isProcessing) void outsideRepeated(() => this.drainMailbox());
   }
 
   deliverNext(...messages: ActorMessage[]): void {

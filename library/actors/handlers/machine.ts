@@ -26,7 +26,7 @@ import {
   withRetry,
 } from '../../../actors/machines/index.ts';
 import { WORK_NOTES } from '../../../messaging/simulated-invocation.ts';
-import { runAsHandler } from '../../../messaging/system/running-handler.ts';
+import { runAsRepeated } from '../../../messaging/system/repeated-work.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isOrdinary } from '../../../schemas/json.ts';
 import { progressOf } from '../../progress/writer.ts';
@@ -93,9 +93,10 @@ function handlerLogic(code: KindCode) {
     const scope = context as HandlerScope<never> & Refusing & Timing;
     const notes = world?.simulateInvocation && WORK_NOTES.get(scopeOfInvocation(self)!.signal);
     if (notes) notes.calls = () => others.notes;
+    const work = { sort: 'handler', name: event.type, hasEnded: () => ending.how !== undefined } as const;
     let output: unknown;
     try {
-      output = await runAsHandler(ending, () =>
+      output = await runAsRepeated(work, () =>
         notes ? runObserved(handlers, scope, event, notes) : run.call(handlers, scope, event.input as never),
       );
     } catch (thrown) {

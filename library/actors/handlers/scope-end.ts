@@ -6,7 +6,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 export class ScopeEnd {
   /** Set when the function has returned or thrown. */
   how: 'returned' | 'thrown' | undefined;
-  readonly method: string;
+  private readonly method: string;
   private readonly report: ((error: unknown, method: string) => void) | undefined;
 
   constructor(method: string, report: ScopeEnd['report']) {

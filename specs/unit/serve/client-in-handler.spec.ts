@@ -1,6 +1,6 @@
-// A handler can run several times for one call, so a client inside it may only read, or write with a request ID.
-import { defineHandlers, defineKind, serve } from 'troupe/actors';
-import { createMachine, fromPromise } from 'xstate';
+// A handler, a promise and an entry effect can run again, so a client in one may only read, or write with a request ID.
+import { defineHandlers, defineKind, invocationOf, serve, withRetry } from 'troupe/actors';
+import { createMachine, fromCallback, fromPromise } from 'xstate';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
@@ -13,7 +13,8 @@ async function start(body: Body) {
     queries: { cents: ({ state }) => state.cents },
     mutations: { credit: ({ state }, cents: number) => (state.cents += cents) },
   });
-  const crediting = { invoke: { src: fromPromise(() => wallet.credit(100)), onDone: 'credited' } };
+  const src = fromCallback(({ sendBack }) => void wallet.credit(100).then(() => sendBack({ type: 'done' })));
+  const crediting = { invoke: { src }, on: { done: 'credited' } };
   const Bonus: any = defineKind({
     kind: 'Bonus',
     machine: createMachine({
@@ -75,4 +76,62 @@ test('what a handler has started can use a client after its end', async () => {
   await shop.pay();
   release();
   expect(await credited).toBe(100);
+});
+
+describe('in a machine', () => {
+  type Work = (wallet: any, self?: any) => Promise<unknown>;
+
+  /** Resolves to the balance, and to the messages of the errors. */
+  async function run(sort: 'promise' | 'entry', work: Work) {
+    const Wallet: any = defineHandlers({
+      kind: 'Wallet',
+      state: { cents: 0 },
+      mutations: { credit: ({ state }, cents: number) => (state.cents += cents) },
+    });
+    const pay = withRetry(
+      fromPromise(({ self }) => work(wallet, self)),
+      { attempts: 3, backOffMs: 1 },
+    );
+    const paying = {
+      promise: { invoke: { id: 'pay', src: pay, onError: 'idle' } },
+      entry: { entry: 'pay' },
+    }[sort];
+    const Order: any = defineKind({
+      kind: 'Order',
+      machine: createMachine({ initial: 'idle', states: { idle: { on: { go: 'paying' } }, paying } } as any),
+      effects: sort === 'promise' ? {} : { pay: async () => void (await work(wallet)) },
+    } as any);
+    const errors = new Set<string>();
+    const onError = (error: any) => errors.add(error.message);
+    await using app = await serve({ kinds: [Wallet, Order], time: 'virtual', logger, onError });
+    const wallet = Wallet.of(app, 'w');
+    await (app.actor(Order, 'o') as any).send({ type: 'go' });
+    await app.advance('1s');
+    return [await wallet.credit(0), ...errors];
+  }
+
+  const credit: Work = (wallet) => Promise.resolve().then(() => wallet.credit(100));
+
+  test.each([
+    ['promise', 'the invocation "pay" can run again, and would then send "credit" again; use askActor'],
+    ['entry', 'the effect "pay" can run again, and would then send "credit" again; use its scope.send'],
+  ] as const)('the write of a %s without a request ID is refused', async (sort, text) => {
+    expect(await run(sort, credit)).toEqual([0, expect.stringContaining(text)]);
+  });
+
+  test('a write with a request ID is applied once in three attempts', async () => {
+    const work: Work = async (wallet, self) => {
+      await wallet.credit(100, { requestId: invocationOf(self).key });
+      throw new Error('db down');
+    };
+    expect(await run('promise', work)).toEqual([100, 'db down']);
+  });
+
+  test.each(['promise', 'entry'] as const)('what a %s has started can write after its end', async (sort) => {
+    const later = async (wallet: any) => {
+      for (let turn = 0; turn < 50; turn += 1) await undefined;
+      await wallet.credit(100);
+    };
+    expect(await run(sort, async (wallet) => void later(wallet))).toEqual([100]);
+  });
 });

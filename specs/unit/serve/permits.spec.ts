@@ -5,6 +5,9 @@ import { askActor, defer, defineKind, type HandlerScope } from 'troupe/actors';
 import { assign, createMachine, fromPromise } from 'xstate';
 import { type Started, started } from '../../support/limited-kinds.ts';
 
+let requests = 0;
+/** Work that can run again may write through a client only with a request ID. */
+const withId = () => ({ requestId: `r${++requests}` });
 const releasing = (total: number) => ({ concurrency: { total, releaseWhileWaiting: true } });
 
 const WAYS: Record<string, (it: Started, scope: HandlerScope<object>) => Promise<unknown>> = {
@@ -23,10 +26,11 @@ const WAYS: Record<string, (it: Started, scope: HandlerScope<object>) => Promise
     scripts.back = (scope) => scope.call(Left, `${scope.id}-to`).other(['credit']);
     return call(Right, id).run(['back']);
   },
-  "the app's client": ({ Left, api }, { id }) => Left.of(api, `${id}-to`).run(['credit']),
-  'an ask': ({ Left, api }, { id }) => api.actor(Left, `${id}-to`).ask({ type: 'run', input: ['credit'] }),
+  "the app's client": ({ Left, api }, { id }) => Left.of(api, `${id}-to`).run(['credit'], withId()),
+  'an ask': ({ Left, api }, { id }) =>
+    api.actor(Left, `${id}-to`).ask({ type: 'run', input: ['credit'] }, withId()),
   'a state': async ({ Left, api }, { id }) => {
-    await api.actor(Left, `${id}-to`).send({ type: 'run', input: ['credit'] });
+    await api.actor(Left, `${id}-to`).send({ type: 'run', input: ['credit'] }, withId());
     await api.actor(Left, `${id}-to`).until(({ status }) => status.phase === 'idle');
   },
 };
@@ -54,7 +58,7 @@ const HIDDEN_WAYS: typeof WAYS = {
     return call(Right, id).run(['back']);
   },
   'a busy actor of its kind through a kind without a limit': async (it, { call, id }) => {
-    await it.api.actor(it.Left, `${id}-to`).send({ type: 'other', input: ['credit'] });
+    await it.api.actor(it.Left, `${id}-to`).send({ type: 'other', input: ['credit'] }, withId());
     it.scripts.back = (scope) => scope.call(it.Left, `${scope.id}-to`).other(['credit']);
     return call(it.Free, id).run(['back']);
   },
@@ -91,15 +95,15 @@ test("two kinds that await each other's permits continue, and a later slow call 
 
 test("with releaseWhileWaiting, a wait that returns through the app's client ends too", async () => {
   const it = await started(releasing(1));
-  it.scripts.back = ({ id }) => it.Left.of(it.api, `${id}-to`).run(['echo']);
-  it.scripts.pay = ({ id }) => it.Free.of(it.api, id).run(['back']);
+  it.scripts.back = ({ id }) => it.Left.of(it.api, `${id}-to`).run(['echo'], withId());
+  it.scripts.pay = ({ id }) => it.Free.of(it.api, id).run(['back'], withId());
   expect(await it.each(2, 'pay')).toEqual(['ok', 'ok']);
 });
 
 test("a call back to a handler that waits through the app's client starts when the queue has stood still", async () => {
   const it = await started();
   it.scripts.back = ({ call, id }) => call(it.Left, `${id}-to`).other(['credit']);
-  it.scripts.pay = ({ id }) => it.Free.of(it.api, id).run(['back']);
+  it.scripts.pay = ({ id }) => it.Free.of(it.api, id).run(['back'], withId());
   expect(await it.each(1, 'pay')).toEqual(['ok']);
 });
 
@@ -116,7 +120,8 @@ describe('the peak of outside work is that of 0.5.0, which was `concurrency`', (
   const BESIDE: typeof WAYS = {
     'a call': ({ Free }, { call, id }) => call(Free, `${id}-to`).run(['sleep', 300]),
     'a slow call': ({ Free }, { call, id }) => call(Free, `${id}-to`).run(['sleep', 1_800]),
-    "a call of the app's client": ({ Free, api }, { id }) => Free.of(api, `${id}-to`).run(['sleep', 300]),
+    "a call of the app's client": ({ Free, api }, { id }) =>
+      Free.of(api, `${id}-to`).run(['sleep', 300], withId()),
     'a query of its own kind': ({ Left }, { call, id }) => (call(Left, `${id}-to`) as any).peek(),
   };
   const SOURCES: Record<string, (it: Started) => Promise<unknown>> = {
@@ -147,7 +152,10 @@ describe('the peak of outside work is that of 0.5.0, which was `concurrency`', (
 
   test('in the several logics of a machine that each await another kind', async () => {
     const step = (onDone: string) => ({
-      invoke: { src: fromPromise(() => it.Free.of(it.api, `f${calls++}`).run(['credit'])), onDone },
+      invoke: {
+        src: fromPromise(() => it.Free.of(it.api, `f${calls++}`).run(['credit'], withId())),
+        onDone,
+      },
     });
     let calls = 0;
     const states = { idle: { on: { go: 'read' } }, read: step('write'), write: step('done'), done: {} };
@@ -187,9 +195,9 @@ describe('[long] calls back into the kind run side by side, as in 0.6.0', () => 
   const BACK: Record<string, readonly [findMs: number, Way]> = {
     'a call': [0, ({ Left }, { call }, id) => call(Left, id).other(['work'])],
     'a call of the same handler': [0, ({ Left }, { call }, id) => call(Left, id).run(['work'])],
-    'a handle': [0, ({ Left, api }, _, id) => Left.of(api, id).other(['work'])],
+    'a handle': [0, ({ Left, api }, _, id) => Left.of(api, id).other(['work'], withId())],
     'a call of another kind': [200, ({ Free }, { call }, id) => call(Free, id).run(['back'])],
-    'a handle of another kind': [10_000, ({ Free, api }, _, id) => Free.of(api, id).run(['back'])],
+    'a handle of another kind': [10_000, ({ Free, api }, _, id) => Free.of(api, id).run(['back'], withId())],
     'a handle between two calls': [
       10_000,
       ({ Free }, { call }, id) => call(Free, `${id}-via`).run(['via', id]),
@@ -208,7 +216,7 @@ describe('[long] calls back into the kind run side by side, as in 0.6.0', () => 
     const it = await started({ concurrency: permits });
     it.scripts.work = () => it.outside(workMs);
     it.scripts.back = ({ call, id }) => call(it.Left, id).other(['work']);
-    it.scripts.via = (_, id) => it.Free.of(it.api, id).run(['back']);
+    it.scripts.via = (_, id) => it.Free.of(it.api, id).run(['back'], withId());
     it.scripts.scan = async (scope) => {
       await it.outside(10);
       for (let round = 0; round < rounds; round += 1)
@@ -223,7 +231,8 @@ describe('[long] calls back into the kind run side by side, as in 0.6.0', () => 
   });
 
   test('in the logics of a machine', async () => {
-    const ask = (id: string, type: string) => it.api.actor(Job, id).ask({ type }, { until: 'done' });
+    const ask = (id: string, type: string) =>
+      it.api.actor(Job, id).ask({ type }, { until: 'done', ...withId() });
     let children = 0;
     const states = {
       idle: { on: { scan: 'scanning', work: 'working' } },
@@ -248,8 +257,8 @@ describe('the limit is strict for a wait that is in no deadlock, as in 0.7.0', (
     it.scripts.spread = ({ call, id }) =>
       Promise.all([1, 2, 3].map((n) => call(it.Left, `${id}-${n}`).other(['work'])));
     it.scripts.slow = (_, ms) => it.outside(ms);
-    it.scripts.pay = ({ id }, ms) => it.Free.of(it.api, id).run(['slow', ms]);
-    it.scripts.handle = ({ id }) => it.Free.of(it.api, id).run(['back']);
+    it.scripts.pay = ({ id }, ms) => it.Free.of(it.api, id).run(['slow', ms], withId());
+    it.scripts.handle = ({ id }) => it.Free.of(it.api, id).run(['back'], withId());
     it.scripts.call = ({ call, id }) => call(it.Free, id).run(['back']);
     return it;
   }
@@ -317,17 +326,17 @@ test('handlers that share the answer to one slow request all get it', async () =
   const it = await started(releasing(1));
   let token: Promise<unknown> | undefined;
   it.scripts.slow = () => it.world.clock.sleep(1_500).then(() => 'token');
-  it.scripts.pay = () => (token ??= it.Free.of(it.api, 'login').run(['slow']));
+  it.scripts.pay = () => (token ??= it.Free.of(it.api, 'login').run(['slow'], withId()));
   expect(await it.each(3, 'pay')).toEqual(['token', 'token', 'token']);
 });
 
-test('a kind without concurrency sets no async context', async () => {
+test('a kind without concurrency puts no waiter in the async context', async () => {
   const it = await started({ concurrency: undefined });
   const run = jest.spyOn(AsyncLocalStorage.prototype, 'run');
   it.scripts.pay = ({ call, id }) =>
-    Promise.all([call(it.Free, id).run(['echo']), it.Free.of(it.api, id).run(['echo'])]);
+    Promise.all([call(it.Free, id).run(['echo']), it.Free.of(it.api, id).run(['echo'], withId())]);
   expect(await it.each(1, 'pay')).toEqual([['ok', 'ok']]);
-  expect(run).not.toHaveBeenCalled();
+  expect(run.mock.calls.filter(([store]) => 'wait' in Object(store))).toEqual([]);
 });
 
 test('a handler keeps its permit until it awaits its call', async () => {
@@ -335,7 +344,7 @@ test('a handler keeps its permit until it awaits its call', async () => {
   it.scripts.pay = async ({ call, id }) => {
     const later = call(it.Left, `${id}-to`).run(['credit']);
     later.catch(() => {});
-    void it.Free.of(it.api, id).run(['sleep', 500]);
+    void it.Free.of(it.api, id).run(['sleep', 500], withId());
     await it.outside(100);
     return later;
   };
@@ -420,7 +429,7 @@ test.each(['askActor', "the app's client"])(
   'a machine that asks with %s does not delay other logic',
   async (way) => {
     const event = { type: 'result' };
-    const viaClient = fromPromise(({ input }: any) => it.api.actor(Job, input.id).ask(input.event));
+    const viaClient = fromPromise(({ input }: any) => it.api.actor(Job, input.id).ask(input.event, withId()));
     const src = way === 'askActor' ? askActor('jobs.actors.troupe.dev') : viaClient;
     const states = {
       idle: { on: { ask: 'asking', work: 'working', result: { actions: defer() } } },
