@@ -76,6 +76,8 @@ export interface RequestOptions {
   readonly headers?: Headers;
   /** The timeout uses the background clock: for a keep-alive that expects no reply. */
   readonly isBackground?: boolean;
+  /** @internal The request ignores the responses that this refuses. By default, it takes the first one. */
+  readonly accepts?: ((data: Uint8Array) => boolean) | undefined;
 }
 
 export interface StreamOptions {
@@ -125,6 +127,8 @@ export interface Bus {
   request(subject: string, data: Uint8Array, options: RequestOptions): Promise<Message>;
   /** @internal True if a request would now go to a service in this process, so that it cannot be lost. */
   isLocal?(subject: string): boolean;
+  /** @internal As that of `JetStream`, for a bus whose messages a host sends. */
+  readonly streamOf?: ((subject: string) => Promise<string | undefined>) | undefined;
   /**
    * Sends one request and yields its responses. The responder sends any number of messages to `reply`, then an
    * empty one with the header `Troupe-End`. A value other than `ok` is a JSON Status, which the iterator throws

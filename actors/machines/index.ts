@@ -69,7 +69,7 @@ export { watchAwait } from './outbox/call-notes.ts';
 export { CallSends } from './outbox/call-sends.ts';
 export type { StreamFitness } from './outbox/destinations.ts';
 export { messagesOfInvocation } from './outbox/handler-messages.ts';
-export { republish } from './outbox/publisher.ts';
+export { isFromStream, republish } from './outbox/publisher.ts';
 export { targetOf } from './outbox/targets.ts';
 export { READ } from './outbox/transport.ts';
 export { startPresence } from './presence/presence.ts';

@@ -1,6 +1,6 @@
 // Converts a cluster's stored objects back to manifests, omitting the objects and fields that the cluster generated.
 
-import { CHECKED_RELEASE, HOSTED, SERVICE } from '../../schemas/custom/definition.ts';
+import { CHECKED_RELEASE, HOSTED, KIND_SET, SERVICE } from '../../schemas/custom/definition.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
@@ -110,8 +110,6 @@ function manifestOf(stored: KubeObject, provisioned: ReadonlySet<string>): KubeO
   const { status: _status, metadata, ...rest } = copy;
   const labels = without(metadata.labels, JOB_UID);
   const annotations = without(metadata.annotations, ASSIGNED_ANNOTATIONS);
-  omit(annotations, HOSTED);
-  omit(annotations, CHECKED_RELEASE);
-  omit(annotations, SERVICE);
+  for (const name of [HOSTED, CHECKED_RELEASE, SERVICE, KIND_SET]) omit(annotations, name);
   return { ...rest, metadata: { name: metadata.name, namespace: metadata.namespace, labels, annotations } };
 }

@@ -156,7 +156,7 @@ export class MemoryBus implements Bus {
     subject: string,
     data: Uint8Array,
     headers: Headers,
-    { timeoutMs, isBackground }: RequestOptions,
+    { timeoutMs, isBackground, accepts }: RequestOptions,
     resolve: (message: Message) => void,
     reject: (error: TroupeError) => void,
   ): void {
@@ -173,9 +173,10 @@ export class MemoryBus implements Bus {
       reject(error);
     };
     const interest = this.#interest((message) => {
+      if (isDeclined(message.headers)) return fail(noResponders(subject));
+      if (accepts?.(message.data) === false) return;
       end();
-      if (isDeclined(message.headers)) reject(noResponders(subject));
-      else resolve(message);
+      resolve(message);
     });
     const clock = isBackground ? backgroundOf(this.#clock) : this.#clock;
     const timer = clock.after(timeoutMs, () => fail(timedOut(subject, timeoutMs)));

@@ -61,7 +61,7 @@ export class NatsBus implements Bus {
   async request(subject: string, data: Uint8Array, options: RequestOptions): Promise<Message> {
     checkSubject(subject);
     this.#check(subject, data, options.headers);
-    const message = await this.#link.request(subject, data, options.headers, options.timeoutMs);
+    const message = await this.#link.request(subject, data, options.headers, options.timeoutMs, options);
     return new NatsMessage(this.#link, message);
   }
 

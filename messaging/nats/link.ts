@@ -19,7 +19,7 @@ import { PeerMonitor } from './peer-monitor.ts';
 import { PingMonitor } from './ping-monitor.ts';
 import { PlannedMove } from './planned-move.ts';
 import { isServedInAccount, PRIVATE_API } from './private-api.ts';
-import { type AllReplies, type NoReply, ReplyMux } from './reply-mux.ts';
+import { type NoReply, type Replies, ReplyMux } from './reply-mux.ts';
 import { hostPortOf, ReturnMonitor } from './return-monitor.ts';
 import { secretToken } from './secret-token.ts';
 import { SubscriptionErrors } from './subscription-errors.ts';
@@ -193,14 +193,14 @@ export class Link {
     data: Uint8Array,
     headers: Headers | undefined,
     timeoutMs: number,
-    all?: AllReplies,
+    replies?: Replies,
   ): Promise<Msg> {
     const held = this.#lingeringRoutes ?? this.#move.held;
     if (held) await held;
     if (this.status !== 'connected') throw offline(subject);
     this.controlLine.check(subject);
     try {
-      return await this.#mux.request(this.route(subject), data, headers, timeoutMs, all);
+      return await this.#mux.request(this.route(subject), data, headers, timeoutMs, replies);
     } catch (error) {
       // No instanceof: a borrowed connection comes from another copy of the client package.
       if ((error as Error).name === 'ClosedConnectionError') throw offline(subject);
@@ -216,10 +216,10 @@ export class Link {
     data: Uint8Array,
     headers: Headers | undefined,
     timeoutMs: number,
-    all?: AllReplies,
+    replies?: Replies,
   ): Promise<Msg> {
     try {
-      return await this.rawRequest(subject, data, headers, timeoutMs, all);
+      return await this.rawRequest(subject, data, headers, timeoutMs, replies);
     } catch (why) {
       const shown = this.#jsPrefix?.startsWith(PRIVATE_API) ? subject : this.route(subject);
       throw this.subscriptionErrors.explain(requestFailure(shown, why, timeoutMs));

@@ -6,7 +6,7 @@
 
 import type { Msg, NatsConnection, Subscription } from '@nats-io/transport-node';
 import type { TroupeError } from '../../schemas/errors.ts';
-import type { Clock, Headers, Timer } from '../ports.ts';
+import type { Clock, Headers, RequestOptions, Timer } from '../ports.ts';
 import { isStrayAck } from './publish-ack.ts';
 import { secretToken } from './secret-token.ts';
 import { isStoreRequest, StoreLatency } from './store-latency.ts';
@@ -24,7 +24,11 @@ export interface AllReplies {
   readonly signal: AbortSignal;
 }
 
-interface PendingRequest {
+export interface Replies extends Pick<RequestOptions, 'accepts'> {
+  readonly all?: AllReplies | undefined;
+}
+
+interface PendingRequest extends Pick<RequestOptions, 'accepts'> {
   readonly subject: string;
   readonly headers: Headers | undefined;
   /** On the clock of the wheel. */
@@ -116,7 +120,7 @@ export class ReplyMux {
     data: Uint8Array,
     headers: Headers | undefined,
     timeoutMs: number,
-    all?: AllReplies,
+    { all, accepts }: Replies = {},
   ): Promise<Msg> {
     const id = secretToken();
     if (all) {
@@ -126,7 +130,7 @@ export class ReplyMux {
     return new Promise((resolve, reject) => {
       const startedAt = this.#clock.monotonic();
       const sentAt = this.#now(startedAt);
-      this.#pending.set(id, { subject, headers, sentAt, startedAt, timeoutMs, resolve, reject });
+      this.#pending.set(id, { subject, headers, sentAt, startedAt, timeoutMs, accepts, resolve, reject });
       this.#arm(id, timeoutMs);
       if (this.#isAccepted) return this.#send(id, data);
       this.#unsent.set(id, data);
@@ -174,8 +178,10 @@ export class ReplyMux {
     const now = this.#clock.monotonic();
     if (sent) this.latency.observe(sent.subject, this.#now(now) - sent.sentAt, now - sent.startedAt);
     if (!one || isStrayAck(message, one.subject, one.headers)) return;
+    const hasNoResponders = controlStatusOf(message) === 503;
+    if (!hasNoResponders && one.accepts?.(message.data) === false) return;
     this.#pending.delete(id);
-    if (controlStatusOf(message) === 503) one.reject('noResponders');
+    if (hasNoResponders) one.reject('noResponders');
     else one.resolve(message);
   }
 

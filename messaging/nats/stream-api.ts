@@ -271,7 +271,7 @@ export class StreamApi {
   ): Promise<object> {
     const data = body === undefined ? new Uint8Array(0) : encode(body);
     checkSize(data, undefined, this.#link.maxPayloadBytes, verb);
-    const message = await this.#link.request(`$JS.API.${verb}`, data, undefined, timeoutMs, all);
+    const message = await this.#link.request(`$JS.API.${verb}`, data, undefined, timeoutMs, { all });
     const response = decode(message.data) as { error?: ApiError };
     const { error } = response;
     if (error && !(expectedError && error.err_code === expectedError)) throw new JetStreamError(error);

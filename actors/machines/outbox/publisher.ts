@@ -1,7 +1,7 @@
 // Publishes one copy of a message to its NATS subject, and classifies the response of its stream.
 import { decode, encode, statusOf } from '../../../messaging/envelope.ts';
 import { type ApiError, JS_ERROR } from '../../../messaging/nats/jetstream-errors.ts';
-import type { Headers, Message } from '../../../messaging/ports.ts';
+import type { Message, RequestOptions } from '../../../messaging/ports.ts';
 import { hasCode, orElse, type Status, TroupeError } from '../../../schemas/errors.ts';
 import type { Publication, Runtime } from '../../runtime/index.ts';
 import type { StreamFitness } from './destinations.ts';
@@ -37,8 +37,9 @@ export async function publishOnce(
     ...message.headers,
     ...(expected && { 'Nats-Expected-Stream': expected }),
   };
-  const send = async () => responseIn(await request(host, subject, bodyOf(message), headers));
-  if (expected) return refusalIn(await send(), expected);
+  const send = async (accepts?: typeof isFromStream) =>
+    responseIn((await request(host, subject, bodyOf(message), { headers, accepts })).data);
+  if (expected) return refusalIn(await send(isFromStream), expected);
   const response = await responseOfAnyStream(host, subject, send);
   return response?.stream === undefined ? undefined : refusalIn(response, response.stream);
 }
@@ -46,21 +47,22 @@ export async function publishOnce(
 async function responseOfAnyStream(
   host: PublisherHost,
   subject: string,
-  send: () => Promise<StreamResponse>,
+  send: (accepts?: typeof isFromStream) => Promise<StreamResponse>,
 ): Promise<StreamResponse | undefined> {
   const finder = StreamFinder.of(host.world);
   const stream = await finder.streamOf(subject);
-  const sent = send();
   const receiver = typeof stream === 'string' ? `stream ${stream}` : subject;
+  const isAwaited = stream !== undefined && !finder.isSilent(receiver);
+  const sent = send(isAwaited && stream !== UNKNOWN ? isFromStream : undefined);
   sent.then(
     (response) => response.stream && finder.setSilent(receiver, false),
     () => {},
   );
-  if (stream === undefined || finder.isSilent(receiver)) return untilSent(host, sent);
+  if (!isAwaited) return untilSent(host, sent);
   const response =
     stream === UNKNOWN
       ? await responseSoon(host, sent)
-      : await sent.catch((error) => unlessNoAck(host, stream, error));
+      : await sent.catch((error) => unlessNoAck(host, stream, subject, error));
   if (!response) finder.setSilent(receiver, true);
   return response;
 }
@@ -89,19 +91,25 @@ async function responseSoon(
 }
 
 /** A stream with `no_ack` stores its messages without a response. */
-async function unlessNoAck(host: PublisherHost, stream: string, error: unknown): Promise<undefined> {
+async function unlessNoAck(
+  host: PublisherHost,
+  stream: string,
+  subject: string,
+  error: unknown,
+): Promise<undefined> {
   if (!hasCode(error, 'TIMEOUT')) throw error;
-  const info = await request(host, `$JS.API.STREAM.INFO.${stream}`).catch(() => Promise.reject(error));
+  const query = encode({ subjects_filter: subject });
+  const info = await request(host, `$JS.API.STREAM.INFO.${stream}`, query).catch(() => Promise.reject(error));
   if (!(decode(info.data) as StreamFitness).config?.no_ack) throw error;
 }
 
 function request(
   { world, limits }: PublisherHost,
   subject: string,
-  data: Uint8Array = new Uint8Array(),
-  headers?: Headers,
+  data: Uint8Array,
+  options?: Pick<RequestOptions, 'headers' | 'accepts'>,
 ): Promise<Message> {
-  return world.bus.request(subject, data, { timeoutMs: limits.attemptTimeoutMs, headers });
+  return world.bus.request(subject, data, { timeoutMs: limits.attemptTimeoutMs, ...options });
 }
 
 /** Publishes the message of a dead letter, which is checked like that of a machine. Errors: `BAD_REQUEST`. */
@@ -115,9 +123,14 @@ export function republish(host: PublisherHost, given: object, id: string): Promi
   return publishOnce(host, message, id);
 }
 
-/** A core subscriber of the subject may respond with anything before the stream does. */
-function responseIn({ data }: Message): StreamResponse {
+function responseIn(data: Uint8Array): StreamResponse {
   return orElse({}, () => decode(data) ?? {});
+}
+
+/** A plain subscriber of the subject may respond with anything before the stream does. */
+export function isFromStream(data: Uint8Array): boolean {
+  const { stream, error } = responseIn(data);
+  return typeof stream === 'string' || error?.err_code !== undefined;
 }
 
 /**

@@ -10,21 +10,23 @@ const MAX_SUBJECTS = 1_024;
 /** The NATS user may not look streams up. */
 export const UNKNOWN = Symbol('unknown');
 
+type FinderWorld = Pick<World, 'bus' | 'store' | 'clock'>;
+
 const finders = new WeakMap<object, StreamFinder>();
 
 export class StreamFinder {
-  readonly #world: Pick<World, 'store' | 'clock'>;
+  readonly #world: FinderWorld;
   readonly #answers = new Map<string, Promise<string | undefined>>();
   #keptUntil = 0;
   /** The subjects and streams whose last message got no response. */
   readonly #silent = new Set<string>();
 
-  static of(world: Pick<World, 'store' | 'clock'>): StreamFinder {
+  static of(world: FinderWorld): StreamFinder {
     if (!finders.has(world)) finders.set(world, new StreamFinder(world));
     return finders.get(world)!;
   }
 
-  private constructor(world: Pick<World, 'store' | 'clock'>) {
+  private constructor(world: FinderWorld) {
     this.#world = world;
   }
 
@@ -50,12 +52,13 @@ export class StreamFinder {
   }
 
   #lookUp(pattern: string): Promise<string | undefined> | undefined {
-    const { store, clock } = this.#world;
+    const { bus, store, clock } = this.#world;
     if (clock.monotonic() >= this.#keptUntil || this.#answers.size >= MAX_SUBJECTS) {
       this.#answers.clear();
       this.#keptUntil = clock.monotonic() + KEPT_MS;
     }
-    const answer = this.#answers.get(pattern) ?? store.jetStream?.streamOf(pattern);
+    const answer =
+      this.#answers.get(pattern) ?? bus.streamOf?.(pattern) ?? store.jetStream?.streamOf(pattern);
     if (answer) this.#answers.set(pattern, answer);
     return answer;
   }

@@ -17,6 +17,7 @@ import {
   type CustomResourceDefinition,
   definitionKind,
   HOSTED,
+  KIND_SET,
   SERVICE,
 } from '../../../schemas/custom/definition.ts';
 import { parseUpgradeProgress, UPGRADE_PROGRESS } from '../../../schemas/custom/upgrade.ts';
@@ -25,7 +26,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { authorize } from '../../access/authorizer.ts';
 import { permissionsFor } from '../../access/nats-verbs.ts';
 import { allowsKind, checkKind, checkNamespace, checkPublish } from '../../access/service-grant.ts';
-import { CHILD_QUARANTINED, READ, type StreamFitness } from '../../machines/index.ts';
+import { CHILD_QUARANTINED, isFromStream, READ, type StreamFitness } from '../../machines/index.ts';
 import {
   apiOptionsOf,
   checkCreation,
@@ -36,7 +37,7 @@ import {
 } from '../../resources/index.ts';
 import { CREATE, FORGET, parseOptionsHeader } from '../../runtime/index.ts';
 import { type Caller, hostedDefinition } from './caller.ts';
-import type { Part, RelayedMessage } from './protocol.ts';
+import { type Part, type RelayedMessage, STREAM_LOOKUP } from './protocol.ts';
 import { ownDeadLetter, ownWithdrawal } from './relayed-dead-letters.ts';
 
 type Outgoing = Pick<Message, 'subject' | 'data' | 'headers'>;
@@ -54,9 +55,21 @@ export async function relayRequest(host: Host, caller: Caller, part: Required<Pa
   const timeoutMs = Math.min(Number(given.timeoutMs) || 1, MAX_TIMEOUT_MS);
   if (STREAM_INFO.test(given.subject) && caller.grant.publish.length > 0)
     return streamFitness(host, caller, given.subject, part.data, timeoutMs);
+  if (given.subject === STREAM_LOOKUP && caller.grant.publish.length > 0 && !caller.grant.serviceAccount)
+    return streamOfSubject(host, caller, part.data);
   const { subject, data, headers } = await authorized(host, caller, part);
-  const reply = await host.world.bus.request(subject, data, { headers, timeoutMs });
+  const accepts = subject.startsWith(`${host.subjects.root}.`) ? undefined : isFromStream;
+  const reply = await host.world.bus.request(subject, data, { headers, timeoutMs, accepts });
   return { head: reply.headers, data: reply.data };
+}
+
+/** A service learns the name of a stream only for a subject that it may publish to. */
+async function streamOfSubject({ world }: Host, { grant }: Caller, request: Uint8Array): Promise<Part> {
+  const subject = String((decode(request) as { subject?: unknown } | undefined)?.subject);
+  const isPattern = subject.endsWith('.>');
+  if (!isPattern) checkPublish(grant, subject);
+  const stream = await world.store.jetStream?.streamOf(subject);
+  return { head: {}, data: encode({ stream: stream && isPattern ? '*' : stream }) };
 }
 
 /** An outbox asks whether a stream can take its message. It learns only about a subject that it may publish to. */
@@ -243,7 +256,7 @@ function ownDefinition(name: string, body: unknown): object {
     resourceVersion,
     annotations: {
       [HOSTED]: 'true',
-      ...pick(given ?? {}, [CHECKED_RELEASE, SERVICE, DEAD_LETTER_RETENTION]),
+      ...pick(given ?? {}, [CHECKED_RELEASE, SERVICE, KIND_SET, DEAD_LETTER_RETENTION]),
     },
   };
   return { apiVersion, kind, metadata, spec: { group, names, scope, versions } };

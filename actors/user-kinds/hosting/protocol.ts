@@ -132,3 +132,6 @@ export function entryOfPart({ head, data = EMPTY }: Part): Entry {
 export function batchBytes(maxPayloadBytes: number): number {
   return Math.min(maxPayloadBytes / 2, 1_048_576);
 }
+
+/** The subject of a relayed request for the stream that has a subject. */
+export const STREAM_LOOKUP = '$JS.API.STREAM.NAMES';

@@ -1,16 +1,18 @@
 // The Bus port of a service with a limited credential. It subscribes, replies and sends heartbeats itself. A host
 // checks and sends every other message (message-relay.ts), except those that a pod sends to applications.
 import { checkHeaders, checkSize, checkSubject } from '../../../messaging/checks.ts';
+import { decode, encode } from '../../../messaging/envelope.ts';
 import type { Bus, Headers, Message, RequestOptions, Subscription } from '../../../messaging/ports.ts';
 import { isApplicationSubject } from '../../../messaging/user-subjects.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { checkPublish, type ServiceGrant } from '../../access/service-grant.ts';
 import type { ClusterLink } from './cluster-link.ts';
-import { batchBytes, encodeParts, type Part, type RelayedMessage } from './protocol.ts';
+import { batchBytes, encodeParts, type Part, type RelayedMessage, STREAM_LOOKUP } from './protocol.ts';
 
 /** Lets the host report its own timeout. */
 const MARGIN_MS = 100;
+const LOOKUP_MS = 5_000;
 const MAX_QUEUED_BYTES = 16 * 1_048_576;
 
 export function relayedBus(link: ClusterLink, grant: ServiceGrant): Bus {
@@ -24,8 +26,16 @@ export function relayedBus(link: ClusterLink, grant: ServiceGrant): Bus {
     if (headers) checkHeaders(headers);
     checkSize(data, headers, bus.maxPayloadBytes, subject);
   };
+  const relay = async (head: RelayedMessage & { timeoutMs: number }, data: Uint8Array) =>
+    (await link.call('request', [{ head, data }], head.timeoutMs + MARGIN_MS))[0]!;
+  const streamOf = async (subject: string) => {
+    const { data } = await relay({ subject: STREAM_LOOKUP, timeoutMs: LOOKUP_MS }, encode({ subject }));
+    return (decode(data) as { stream?: string }).stream;
+  };
   return {
     isLimited: bus.isLimited,
+    // A pod asks the JetStream of the application account itself.
+    streamOf: grant.serviceAccount ? undefined : streamOf,
     get maxPayloadBytes() {
       return bus.maxPayloadBytes;
     },
@@ -41,18 +51,18 @@ export function relayedBus(link: ClusterLink, grant: ServiceGrant): Bus {
     async request(
       subject: string,
       data: Uint8Array,
-      { headers, timeoutMs }: RequestOptions,
+      { headers, timeoutMs, accepts }: RequestOptions,
     ): Promise<Message> {
-      if (isDirect(subject, 'api')) return bus.request(subject, data, { headers, timeoutMs });
+      if (isDirect(subject, 'api')) return bus.request(subject, data, { headers, timeoutMs, accepts });
       check(subject, data, headers);
-      if (!subject.startsWith(`${root}.`) && !subject.startsWith('$') && !headers?.['Nats-Expected-Stream']) {
+      const isForStream = accepts ?? headers?.['Nats-Expected-Stream'];
+      if (!subject.startsWith(`${root}.`) && !subject.startsWith('$') && !isForStream) {
         // Only a stream's acknowledgement is awaited. Any other message is published, so that `flush` covers it.
         this.publish(subject, data, headers);
         throw new TroupeError('TIMEOUT', `${subject}: replies from subscribers are not relayed`);
       }
-      const head: RelayedMessage = { subject, headers, timeoutMs };
-      const [reply] = await link.call('request', [{ head, data }], timeoutMs + MARGIN_MS);
-      return { subject, data: reply!.data, headers: reply!.head as Headers, reply: undefined, respond() {} };
+      const reply = await relay({ subject, headers, timeoutMs }, data);
+      return { subject, data: reply.data, headers: reply.head as Headers, reply: undefined, respond() {} };
     },
     async flush() {
       await queue.flush();

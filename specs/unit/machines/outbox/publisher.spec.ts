@@ -7,6 +7,7 @@ import { encode } from '../../../../messaging/envelope.ts';
 import { ManualClock } from '../../../../messaging/memory/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { subjectsOverlap } from '../../../../schemas/subject-overlap.ts';
+import { meteredService } from '../../../support/growth/service.ts';
 
 const TIMEOUT_MS = 5_000;
 const STORED = { stream: 'ORDERS', seq: 1 };
@@ -54,7 +55,6 @@ test.each([
   ['is full', FULL, ['UNAVAILABLE', 20]],
   ['has no leader', NOBODY, ['UNAVAILABLE', 0]],
   ['does not respond', undefined, ['TIMEOUT', TIMEOUT_MS + 20]],
-  ['is slower than a subscriber', { hello: true }, ['sent', 20]],
 ])('the stream of the subject %s', async (_, response, outcome) => {
   expect(await natsWith().send('orders.paid.1', response)).toEqual(outcome);
 });
@@ -66,6 +66,24 @@ test.each([
 ])('a subject without a stream and with %s waits for nothing', async (_, response, outcome) => {
   expect(await natsWith().send('orders.viewed', response)).toEqual([outcome, 0]);
 });
+
+test.each([undefined, 'ORDERS'])(
+  'a subscriber does not answer for the stream, with stream %s',
+  async (stream) => {
+    const { world, clock } = meteredService();
+    const { bus } = world('subscriber');
+    bus.subscribe('orders.paid', (message) => {
+      message.respond(encode({ error: 'busy' }));
+      clock.after(20, () => bus.publish(message.reply!, encode(INVALID)));
+    });
+    const store = { jetStream: { streamOf: async () => 'ORDERS' } };
+    const host: any = { world: { ...world('sender'), store }, limits: { attemptTimeoutMs: TIMEOUT_MS } };
+    const refusal = await clock.until(
+      publishOnce(host, { subject: 'orders.paid', data: 'paid', stream }, 'id'),
+    );
+    expect(refusal?.message).toContain('message size exceeds maximum');
+  },
+);
 
 test('only the first message waits for a stream with no_ack', async () => {
   const nats = Object.assign(natsWith(), { config: { no_ack: true } });
