@@ -26,7 +26,7 @@ import {
   withRetry,
 } from '../../../actors/machines/index.ts';
 import { WORK_NOTES } from '../../../messaging/simulated-invocation.ts';
-import { runAsRepeated } from '../../../messaging/system/repeated-work.ts';
+import { type RepeatedWork, runAsRepeated } from '../../../messaging/system/repeated-work.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isOrdinary } from '../../../schemas/json.ts';
 import { progressOf } from '../../progress/writer.ts';
@@ -45,6 +45,10 @@ class HandlerRemoved extends TroupeError {}
 
 type Handlers = Readonly<Record<string, HandlerFunction<never>>>;
 type Run = { readonly actor: AnyActorRef; readonly event: CallEvent };
+
+function workOf({ type }: CallEvent, ending: ScopeEnd): RepeatedWork {
+  return { sort: 'handler', name: type, hasEnded: () => ending.how !== undefined };
+}
 
 function handlerLogic(code: KindCode) {
   const { initial, log: declaredLog } = code;
@@ -93,10 +97,9 @@ function handlerLogic(code: KindCode) {
     const scope = context as HandlerScope<never> & Refusing & Timing;
     const notes = world?.simulateInvocation && WORK_NOTES.get(scopeOfInvocation(self)!.signal);
     if (notes) notes.calls = () => others.notes;
-    const work = { sort: 'handler', name: event.type, hasEnded: () => ending.how !== undefined } as const;
     let output: unknown;
     try {
-      output = await runAsRepeated(work, () =>
+      output = await runAsRepeated(workOf(event, ending), () =>
         notes ? runObserved(handlers, scope, event, notes) : run.call(handlers, scope, event.input as never),
       );
     } catch (thrown) {
