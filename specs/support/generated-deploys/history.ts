@@ -5,6 +5,7 @@ import type { KindHosts } from '../../../actors/user-kinds/kind-hosts.ts';
 import { requestRollback } from '../../../client/actor-rollback.ts';
 import { defineHandlers, defineKind, upgradeState } from '../../../library/actors/index.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
+import { latestFirst, releasesOf } from '../../../schemas/custom/releases.ts';
 import { startFrozen } from '../simultaneous-starts.ts';
 import { startKinds } from '../user-kinds.ts';
 import { Dice } from './chart.ts';
@@ -23,9 +24,9 @@ interface Release {
   readonly upgrades: string[];
 }
 
-/** The last values that an actor was given, with the fields that a release has lacked since. */
+/** The values that an actor was given, the last ones first, with the fields that a release has lacked since. */
 interface Model {
-  readonly values: object;
+  readonly values: object[];
   readonly unknown: Set<number>;
 }
 
@@ -120,7 +121,8 @@ export async function runHistory(seed: number) {
   async function fill(id: string): Promise<void> {
     const seed = dice.uid();
     const { name } = await call(id, 'fill', seed);
-    const model = { values: shapeOf(name).draw(new Dice(seededRandom(seed))), unknown: new Set<number>() };
+    const values = [shapeOf(name).draw(new Dice(seededRandom(seed))), ...(models.get(id)?.values ?? [])];
+    const model = { values, unknown: new Set<number>() };
     for (const [{ shape }] of running) forget(shape, model);
     models.set(id, model);
   }
@@ -180,6 +182,13 @@ export async function runHistory(seed: number) {
     await deploy(earlier);
   }
 
+  /** Of two releases that start together, this need not be the one whose start has ended last. */
+  async function lastPublished(): Promise<Release> {
+    const definition = await run(api.resource('customresourcedefinitions').get(base.kind.crd.metadata.name));
+    const { id } = latestFirst(releasesOf(definition))[0]!;
+    return started.findLast(({ kind }) => kind.announced().id === id)!;
+  }
+
   async function race(): Promise<void> {
     result.log.push('race');
     result.counts.races += 1;
@@ -193,10 +202,9 @@ export async function runHistory(seed: number) {
   for (const id of ACTORS) await fill(id);
   const steps = [race, rollBack, ...releases.slice(1).map((release) => () => deploy(release))];
   for (let step = 0; step < STEPS && result.faults.length === 0; step += 1) {
-    const before = started.at(-1)!;
     await dice.pick(step === 0 ? [race, () => deploy(a), () => deploy(a)] : steps)();
     if (running.length === 0) {
-      const refusal = await run(start(before));
+      const refusal = await run(start(await lastPublished()));
       if (refusal) result.faults.push(`the unchanged release does not start again: ${refusal}`);
       if (refusal) break;
     }

@@ -68,8 +68,9 @@ test('a release is refused for the state or the data of a single actor', async (
   ];
   for (const edit of edits) await expect(deploy(release(edit))).rejects.toThrow(/needs an upgrade.*\.odd\)/s);
   await expect(deploy(release({ states: { open: {} } }))).rejects.toThrow(/no state "held".*\.held\)/);
-  expect(await deploy(release({ context: { ...CONTEXT, note: '' } }))).toBe(0);
-  expect(await deploy(release({ states: { ...STATES, paid: {} } }))).toBe(0);
+  const context = { ...CONTEXT, note: '' };
+  expect(await deploy(release({ context }))).toBe(0);
+  expect(await deploy(release({ context, states: { ...STATES, paid: {} } }))).toBe(0);
 });
 
 test('a state that no actor is in is looked for by one deploy, until an actor enters it again', async () => {
