@@ -27,10 +27,11 @@ import {
   upgradeRecord,
   versionOf,
 } from '../../runtime/index.ts';
-import { BATCH, type CheckHost } from './check-methods.ts';
+import type { CheckHost } from './check-methods.ts';
 import { type FieldProblem, isTextOfNumber, problemText } from './field-remedies.ts';
 import { MAX_PROBLEMS, ProblemList } from './problem-list.ts';
 import { standingOf } from './published-release.ts';
+import type { RecordCheck } from './record-check.ts';
 
 /** How a release differs from the one that started last. */
 interface Changes {
@@ -43,15 +44,18 @@ interface Changes {
   isStrict(holder: Holder, record: ActorRecord): boolean;
 }
 
-/** One text for each problem. `shapes` resolves to those of all actors, if they are known. */
-export async function fieldProblems(
+/** One finding for each entry of `upgrades` that is needed, since that has to suit all actors. */
+type Findings = Map<string, { problem: FieldProblem; key: string; count: number }>;
+
+/** Undefined if no record can have a problem. `shapes` resolves to those of all actors, if they are known. */
+export async function fieldCheck(
   definition: DurableDefinition,
   last: CheckedRelease,
   host: CheckHost,
   shapes: () => Promise<readonly Shape[] | undefined>,
-): Promise<string[]> {
+): Promise<RecordCheck | undefined> {
   const standing = standingOf(definition, last);
-  if (standing === 'unchanged' && (last.fields || last.digest === definition.release())) return [];
+  if (standing === 'unchanged' && (last.fields || last.digest === definition.release())) return undefined;
   const changes = changesOf(definition, last, standing === 'new');
   const { former, added, removed, typed } = changes;
   const lastTypes = { ...last.fields?.lastTypes, ...former };
@@ -65,20 +69,32 @@ export async function fieldProblems(
     removed.length + retyped.length > 0 ||
     !last.fields ||
     (standing === 'new' && (await mayHaveUndeclared()));
-  if (!mustRead) return [];
-  const problems = new ProblemList();
-  const describe = (problem: FieldProblem) => problemText(problem, definition, changes);
-  for (const { problem, key, count } of await storedProblems(definition, changes, host))
-    problems.add(describe(problem), key, count);
-  if (problems.lines.length > 0 || last.version !== newestVersion(definition)) return problems.lines;
-  if (!(await hasHost(host.world.bus, subjectsOf(host.cluster), definition.kind.plural))) return [];
-  const why = 'running replicas can still store it';
-  if (added.length > 0) for (const field of removed) problems.add(describe({ field }), why);
-  for (const field of retyped) {
-    const from = lastTypes[field.path] || 'null';
-    if (from !== 'null' || standing === 'new') problems.add(describe({ field, from }), why);
+  if (!mustRead) return undefined;
+  const found: Findings = new Map();
+  async function problems(): Promise<string[]> {
+    const list = new ProblemList();
+    const describe = (problem: FieldProblem) => problemText(problem, definition, changes);
+    for (const { problem, key, count } of found.values()) list.add(describe(problem), key, count);
+    if (list.lines.length > 0 || last.version !== newestVersion(definition)) return list.lines;
+    if (!(await hasHost(host.world.bus, subjectsOf(host.cluster), definition.kind.plural))) return [];
+    const why = 'running replicas can still store it';
+    if (added.length > 0) for (const field of removed) list.add(describe({ field }), why);
+    for (const field of retyped) {
+      const from = lastTypes[field.path] || 'null';
+      if (from !== 'null' || standing === 'new') list.add(describe({ field, from }), why);
+    }
+    return list.lines;
   }
-  return problems.lines;
+  function visit(key: string, record: ActorRecord): void {
+    if (versionOf(record) > newestVersion(definition) || record.actor.outgoing?.isDeleted) return;
+    const nowMs = host.world.clock.now();
+    // The check of the records reports an upgrade that throws.
+    const seen = orElse([], () =>
+      problemsOf(upgradeRecord(record, definition, key), definition, changes, nowMs),
+    );
+    if (seen.length > 0) addFindings(found, key, seen);
+  }
+  return { visit, problems };
 }
 
 function changesOf(definition: DurableDefinition, last: CheckedRelease, isNew: boolean): Changes {
@@ -118,28 +134,13 @@ function onlyIn(types: FieldTypes, other: FieldTypes): Field[] {
     );
 }
 
-/** One finding for each entry of `upgrades` that is needed, since that has to suit all actors. */
-async function storedProblems(definition: DurableDefinition, changes: Changes, { world, view }: CheckHost) {
-  const found = new Map<string, { problem: FieldProblem; key: string; count: number }>();
-  let seen = 0;
-  for await (const entry of view.idle.records(definition.kind.plural)) {
-    const { key, record } = entry;
-    entry.compact();
-    if (++seen % BATCH === 0) await world.clock.sleep(0);
-    if (versionOf(record) > newestVersion(definition) || record.actor.outgoing?.isDeleted) continue;
-    // The check of the records reports an upgrade that throws.
-    const problems = orElse([], () =>
-      problemsOf(upgradeRecord(record, definition, key), definition, changes, world.clock.now()),
-    );
-    if (problems.length === 0) continue;
-    for (const [id, problem] of new Map(problems.map((one) => [`${one.field.path} ${one.from}`, one]))) {
-      const finding = found.get(id) ?? { problem, key, count: 0 };
-      finding.count += 1;
-      if (problem.hasOtherText) finding.problem = problem;
-      if (found.size < MAX_PROBLEMS) found.set(id, finding);
-    }
+function addFindings(found: Findings, key: string, problems: readonly FieldProblem[]): void {
+  for (const [id, problem] of new Map(problems.map((one) => [`${one.field.path} ${one.from}`, one]))) {
+    const finding = found.get(id) ?? { problem, key, count: 0 };
+    finding.count += 1;
+    if (problem.hasOtherText) finding.problem = problem;
+    if (found.size < MAX_PROBLEMS) found.set(id, finding);
   }
-  return found.values();
 }
 
 function problemsOf(

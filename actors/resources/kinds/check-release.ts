@@ -44,12 +44,13 @@ import {
 } from '../../runtime/index.ts';
 import type { ActorDefinition, DurableKind } from '../definition/definition.ts';
 import { indexRules } from '../index-rules.ts';
-import { fieldProblems } from './check-fields.ts';
+import { fieldCheck } from './check-fields.ts';
 import { kindSetOf } from './check-kinds.ts';
-import { BATCH, type CheckHost, checkMethods, type StartingReplica } from './check-methods.ts';
+import { type CheckHost, checkMethods, type StartingReplica } from './check-methods.ts';
 import { checkUpgrades } from './check-upgrades.ts';
 import { MAX_PROBLEMS, ProblemList } from './problem-list.ts';
 import { publishedRelease } from './published-release.ts';
+import { firstProblems, type RecordCheck } from './record-check.ts';
 
 /**
  * Returns the CustomResourceDefinition to publish. For a `replica` that starts, the stored work of its kinds is
@@ -74,14 +75,16 @@ export async function checkRelease(
   const isHosted = stored?.metadata.annotations?.[HOSTED];
   let sampled: ReturnType<typeof shapesOf> | undefined;
   const shapes = () => (sampled ??= shapesOf(definition, host));
-  const problems = isHosted && last ? await fieldProblems(definition, last, host, shapes) : [];
-  if (isHosted && !isChecked && problems.length === 0) {
-    const isRollback = own.digest === last?.previous || started.some(({ digest }) => digest === own.digest);
-    if (!(await shapes())?.every((shape) => canUpgradeAll(shape, definition, { started: own.releases })))
-      problems.push(...(await storedProblems(definition, host, releases, own, isRollback)));
-    if (problems.length === 0 && last && !isRollback)
-      problems.push(...(await rollingProblems(definition, last, own, host)));
-  }
+  const isChanged = isHosted && !isChecked;
+  const isRollback = own.digest === last?.previous || started.some(({ digest }) => digest === own.digest);
+  const fields = isHosted && last ? await fieldCheck(definition, last, host, shapes) : undefined;
+  const checks = fields ? [fields] : [];
+  const canUpgrade = (shape: Shape) => canUpgradeAll(shape, definition, { started: own.releases });
+  if (isChanged && !(await shapes())?.every(canUpgrade))
+    checks.push(upgradeCheck(definition, host, releases, own, isRollback));
+  const problems = await firstProblems(checks, definition.kind.plural, host);
+  if (isChanged && problems.length === 0 && last && !isRollback)
+    problems.push(...(await rollingProblems(definition, last, own, host)));
   if (problems.length > 0)
     throw new TroupeError(
       'INVALID',
@@ -127,21 +130,17 @@ async function shapesOf(
 }
 
 /** Upgrades each record, and converts it back, without storing the result. */
-async function storedProblems(
+function upgradeCheck(
   definition: DurableKind,
-  { world, view, bucket }: CheckHost,
+  { world, bucket }: CheckHost,
   releases: Releases,
   own: CheckedRelease,
   isRollback: boolean,
-): Promise<string[]> {
+): RecordCheck {
   const problems = new ProblemList();
   const version = newestVersion(definition);
   const command = `troupe actor rollback ${definition.crd!.metadata.name}`;
-  let seen = 0;
-  for await (const entry of view.idle.records(definition.kind.plural)) {
-    const { key, record } = entry;
-    entry.compact();
-    if (++seen % BATCH === 0) await world.clock.sleep(0);
+  async function visit(key: string, record: ActorRecord): Promise<void> {
     if (versionOf(record) > version) {
       const fix = `while a replica of that release is running, run \`${command} --record-version ${version}\``;
       problems.add(
@@ -163,7 +162,7 @@ async function storedProblems(
       }
     }
   }
-  return problems.lines;
+  return { visit, problems: () => problems.lines };
 }
 
 /** A replica stores through `down` until it knows that no earlier release runs. */

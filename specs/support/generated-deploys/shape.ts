@@ -166,7 +166,12 @@ export class Shape {
   }
 
   /** The paths at which `data` is not the model. A field in `unknown` was missing from a release, and may be reset. */
-  differences(data: Data, [model, ...former]: Data[], unknown: ReadonlySet<number>, fields = this.top): string[] {
+  differences(
+    data: Data,
+    [model, ...former]: Data[],
+    unknown: ReadonlySet<number>,
+    fields = this.top,
+  ): string[] {
     return this.edited(fields).flatMap((field) => {
       const name = this.nameOf(field);
       const [value, expected] = [data?.[name], model![field.uid]];
@@ -174,7 +179,10 @@ export class Shape {
       const equals = (other: unknown) => JSON.stringify(value) === JSON.stringify(other);
       if (unknown.has(field.uid) && (field.fields.length > 0 || equals(this.initialOf(field)))) return [];
       // A value that `down` has dropped returns with the next `up`.
-      if (unknown.has(field.uid) && earlier.some((one) => one !== undefined && equals(this.shown(field, one))))
+      if (
+        unknown.has(field.uid) &&
+        earlier.some((one) => one !== undefined && equals(this.shown(field, one)))
+      )
         return [];
       const wrong = `${name} is ${JSON.stringify(value)}, and not ${JSON.stringify(this.shown(field, expected))}`;
       if (field.fields.length === 0 || !value || !expected)
