@@ -202,10 +202,13 @@ export async function runHistory(seed: number) {
   for (const id of ACTORS) await fill(id);
   const steps = [race, rollBack, ...releases.slice(1).map((release) => () => deploy(release))];
   for (let step = 0; step < STEPS && result.faults.length === 0; step += 1) {
+    const before = started.at(-1)!;
     await dice.pick(step === 0 ? [race, () => deploy(a), () => deploy(a)] : steps)();
     if (running.length === 0) {
-      const refusal = await run(start(await lastPublished()));
-      if (refusal) result.faults.push(`the unchanged release does not start again: ${refusal}`);
+      // A release that another has followed can be refused for what that one has stored.
+      const mustStart = before === (await lastPublished());
+      const refusal = await run(start(before));
+      if (refusal && mustStart) result.faults.push(`the unchanged release does not start again: ${refusal}`);
       if (refusal) break;
     }
     // After some seconds, the replicas store the newest version that all of them read.
