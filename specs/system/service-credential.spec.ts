@@ -333,7 +333,7 @@ test('actors send and publish with --sends and --publish, and a refusal names th
   const sell = [
     sendTo(() => actorOf(Till, 'ada@spec.dev'), { type: 'ring' }),
     sendTo(() => actorOf('shops.spec.dev', 'a'), { type: 'visit' }),
-    ...['sales.core', 'other.core'].map((subject) => publish({ subject, data: 'sold' })),
+    ...['sales.core', 'other.core', 'sales.large'].map((subject) => publish({ subject, data: 'sold' })),
     publish({ subject: 'sales.stored', data: 'sold', stream: 'SALES' }),
     publish({ subject: 'sales.lost', data: 'sold', stream: 'MISSING' }),
     publish({ subject: 'sales.elsewhere', data: 'sold', stream: 'ELSEWHERE' }),
@@ -344,23 +344,24 @@ test('actors send and publish with --sends and --publish, and a refusal names th
     decode((await cluster.nats.bus.request(`$JS.API.${verb}`, encode(body), { timeoutMs: 5_000 })).data);
   await jetStream('STREAM.CREATE.SALES', { name: 'SALES', subjects: ['sales.stored'] });
   await jetStream('STREAM.CREATE.ELSEWHERE', { name: 'ELSEWHERE', subjects: ['private'] });
+  await jetStream('STREAM.CREATE.TINY', { name: 'TINY', subjects: ['sales.large'], max_msg_size: 1 });
+  cluster.nats.bus.subscribe('sales.large', (message) => message.respond(encode({ isSeen: true })));
   const seen: string[] = [];
   for (const subject of ['*.core', 'troupe.spec.dead.>'])
     cluster.nats.bus.subscribe(subject, (message) => seen.push(message.subject));
   const tills = await issue('tills', '--kind tills.actors.troupe.dev');
-  const clerks = await issue(
-    'clerks',
-    '--kind clerks.actors.troupe.dev --sends tills.actors.troupe.dev --publish sales.*',
-  );
+  const grant = '--kind clerks.actors.troupe.dev --sends tills.actors.troupe.dev --publish sales.*';
+  const clerks = await issue('clerks', grant);
   await using _tills = await hostKinds({ definitions: [Till], contextFile: tills.contextFile });
   await using service = await hostKinds({ definitions: [Clerk], contextFile: clerks.contextFile });
   await service.actor(Clerk, 'bo').send({ type: 'sell' });
   const { status }: any = await service
     .actor(Clerk, 'bo')
-    .until(({ status }: any) => status.context.errors.length === 4);
+    .until(({ status }: any) => status.context.errors.length === 5);
   expect(status.context.errors.sort()).toEqual([
     'stream "ELSEWHERE" does not capture the subject "sales.elsewhere"',
     'stream "MISSING" not found',
+    expect.stringContaining('stream "TINY"'),
     expect.stringContaining('--publish other.core'),
     expect.stringContaining('--sends shops.spec.dev'),
   ]);
@@ -368,14 +369,13 @@ test('actors send and publish with --sends and --publish, and a refusal names th
   expect(letters.items.map(({ spec }) => `${spec!.type} ${spec!.code}`).sort()).toEqual([
     'other.core FORBIDDEN',
     'sales.elsewhere NOT_FOUND',
+    'sales.large BAD_REQUEST',
     'sales.lost NOT_FOUND',
     'visit FORBIDDEN',
   ]);
   await admin.actor(Till, 'ada@spec.dev').until(({ status }: any) => status.context.count === 1);
-  await until(
-    'the stream has it',
-    async () => (await jetStream('STREAM.INFO.SALES')).state.messages || undefined,
-  );
+  const stored = async () => (await jetStream('STREAM.INFO.SALES')).state.messages || undefined;
+  await until('the stream has it', stored);
   await until('all have arrived', () => seen.length >= 4 || undefined);
   expect([...new Set(seen)].sort()).toEqual([
     'sales.core',

@@ -181,6 +181,7 @@ export function jobOf(program: Program) {
     events: program.has('schemas')
       ? z.looseObject({ type: z.string(), input: WORK_SCHEMA.optional() })
       : undefined,
+    contextSchema: program.dataSchema('work'),
     effects: { perform },
     status: ({ value, context: { work: _, ...state } }: any) => ({ phase: value, state }),
     publicContext: ({ context: { applied } }: any) => ({ applied }),

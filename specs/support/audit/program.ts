@@ -90,6 +90,14 @@ export class Program {
     };
   }
 
+  /** It declares the fields of `initial` and the `others`, and the type that a deploy can change. */
+  dataSchema(...others: string[]): z.ZodType | undefined {
+    if (!this.has('schemas')) return undefined;
+    const names = [...Object.keys(this.initial), 'note', ...others];
+    const tally = this.hasChanged('changed type') ? z.string() : z.number();
+    return z.object({ ...Object.fromEntries(names.map((name) => [name, z.unknown().optional()])), tally });
+  }
+
   get retryPolicy(): object | undefined {
     return this.has('retry policy') ? { attempts: 2, timeoutMs: ATTEMPT_MS } : undefined;
   }

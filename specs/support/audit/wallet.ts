@@ -87,6 +87,7 @@ export function walletOf(program: Program) {
   const options = {
     ...program.optionsOf('Wallet', troupe.upgradeState),
     state: program.initial,
+    stateSchema: program.dataSchema(),
     retry: isEndless ? { ...program.retryPolicy, ...ENDLESS } : program.retryPolicy,
     inputs: program.has('schemas') ? { note: WORK_SCHEMA, run: WORK_SCHEMA } : unchecked('note', 'run'),
     publicState: ({ applied }: any) => ({ applied }),

@@ -199,6 +199,12 @@ export const DATA: Record<string, Data> = {
           service.call('Account', 'main', 'ask', { type: 'add', amount: 1 }, { requestId }),
         );
       expect(replies).toEqual(records.replies);
+      // The last release, which writes the first round, stores no digest of the input.
+      for (const requestId of Object.keys(replies).filter((one) => !one.startsWith('request-1-')))
+        await eventually(async () => {
+          const other = service.call('Account', 'main', 'ask', { type: 'add', amount: 2 }, { requestId });
+          await expect(other).rejects.toThrow('this request ID was used with another input');
+        });
     },
   },
 
