@@ -18,7 +18,7 @@ import { objectBucket, type View } from '../runtime/index.ts';
 import { type BindingVerdict, verifyBinding } from './binding-conflicts.ts';
 import { PREEMPTED } from './disruption.ts';
 import { originOf } from './kept-logs.ts';
-import { isLastReplica } from './last-replica.ts';
+import { replicaStateOf } from './last-replica.ts';
 import { nodeRejection } from './node-rejection.ts';
 import { nodeTableOf } from './node-table.ts';
 import { confirmedVictims } from './preemption.ts';
@@ -213,7 +213,10 @@ const stop: PerformEffect<Pod> = async (params: { node: string }, scope) => {
   const { namespace, name } = scope.self;
   const graceSeconds = object.metadata.deletionGracePeriodSeconds ?? 30;
   const origin = originOf(object, scope.view);
-  const isLast = await isLastReplica(object, scope.view);
+  const replica = await replicaStateOf(scope);
+  // The machine repeats this effect.
+  if (replica === 'awaitsPeer') return undefined;
+  const isLast = replica === 'last';
   const body = { uid, namespace, name, graceSeconds, fence, origin, ...(isLast && { isLastReplica: true }) };
   try {
     const answer = (await askNode(scope, params.node, 'stop', body, {
