@@ -218,11 +218,22 @@ export class NodeNetworking {
 
   /** Resolves when the pod has no pending connection of a Service and owes no reply over NATS, or after `withinMs`. */
   async drainPod(pod: Pod, sandbox: SandboxInfo | undefined, drain: PodDrain): Promise<void> {
-    const { limits, natsIdentities } = this.scope;
-    await Promise.all([
-      this.drainServices(pod, sandbox, drain.withinMs),
-      limits.drainMs > 0 && natsIdentities?.relay.drain?.(pod.metadata.uid!, drain),
-    ]);
+    await Promise.all([this.drainServices(pod, sandbox, drain.withinMs), this.drainNats(pod, drain)]);
+  }
+
+  private async drainNats({ metadata }: Pod, drain: PodDrain): Promise<void> {
+    const { clock, limits, natsIdentities, recordEvent } = this.scope;
+    if (limits.drainMs === 0) return;
+    const { namespace = 'default', name, uid = '' } = metadata;
+    const endsMs = clock.monotonic() + drain.withinMs;
+    await natsIdentities?.relay.drain?.(uid, drain);
+    if (drain.withinMs <= 0 || clock.monotonic() < endsMs) return;
+    const seconds = Math.round(drain.withinMs / 1_000);
+    const message = `Stopping the pod, which has not replied to all NATS requests within ${seconds} s`;
+    recordEvent(
+      { apiVersion: 'v1', kind: 'Pod', namespace, name, uid },
+      { type: 'Warning', reason: 'NatsDrainTimedOut', message },
+    );
   }
 
   private async drainServices(

@@ -196,11 +196,19 @@ export class PodNatsIdentity {
       // This fails, and so keeps reporting, for as long as there is no proxy.
       this.renewInBackground('change');
     });
+    let refusal: string | undefined;
+    // An Event travels over NATS too, and would be dropped while that is down.
+    const recordRefusal = () => {
+      if (refusal === undefined || bus.status !== 'connected') return;
+      recordEvent('Warning', 'NatsConnectionRefused', `A connection to NATS was refused: ${refusal}`);
+      refusal = undefined;
+    };
     const offRefusal = relay.onRefusal?.(({ source, reason }) => {
-      if (this.options.sandbox()?.ips.includes(source))
-        recordEvent('Warning', 'NatsConnectionRefused', `A connection to NATS was refused: ${reason}`);
+      if (this.options.sandbox()?.ips.includes(source)) refusal = reason;
+      recordRefusal();
     });
     const offStatus = bus.onStatus((status) => {
+      recordRefusal();
       if (status === 'connected' && this.current?.size) this.renewInBackground('check');
     });
     return [() => changes.unsubscribe(), () => offFailure?.(), () => offRefusal?.(), offStatus];

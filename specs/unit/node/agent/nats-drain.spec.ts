@@ -14,7 +14,7 @@ async function running(limits = {}) {
   await clock.until(host.run(pod));
   await clock.advance(10_000);
   const stopContainer = jest.spyOn(fixture.runtime, 'stopContainer');
-  return { clock, host, agent, pod, drain, stopContainer };
+  return { recordedEvents: fixture.recordedEvents, clock, host, agent, pod, drain, stopContainer };
 }
 
 test.each([undefined, true])('SIGTERM waits for the drain (the last replica: %s)', async (isLastReplica) => {
@@ -30,6 +30,17 @@ test.each([undefined, true])('SIGTERM waits for the drain (the last replica: %s)
   expect(stopContainer.mock.calls).toEqual([[expect.any(String), 26]]);
 });
 
+test.each([
+  [8, true],
+  [9, false],
+])('a drain of 4 s in a grace period of %d s is reported: %s', async (graceSeconds, isReported) => {
+  const { clock, host, pod, recordedEvents } = await running();
+  const { uid, name, namespace } = pod.metadata;
+  await clock.until(host.request('stop', { uid, name, namespace, graceSeconds, fence: 999 }));
+  await clock.advance(5_000);
+  expect(JSON.stringify(recordedEvents).includes('NatsDrainTimedOut')).toBe(isReported);
+});
+
 test('the Kubernetes profile omits the drain', async () => {
   const { clock, host, pod, drain, stopContainer } = await running({ drainMs: 0 });
   await clock.until(host.stop(pod));
@@ -37,8 +48,9 @@ test('the Kubernetes profile omits the drain', async () => {
   expect([drain.mock.calls.length, stopContainer.mock.calls.length]).toEqual([0, 1]);
 });
 
-test('a pod gets an Event for a refused connection from its own address', async () => {
-  const { clock, host, start, recordedEvents } = agentFixture();
+async function refusing() {
+  const fixture = agentFixture();
+  const { clock, host, start, recordedEvents } = fixture;
   const onRefusal = jest.fn((_: (refusal: NatsRefusal) => void) => () => {});
   await clock.until((await start({ natsRelay: { urlForPods: async (url) => url, onRefusal } })).ready);
   const pod = aPod('web');
@@ -46,10 +58,33 @@ test('a pod gets an Event for a refused connection from its own address', async 
   await clock.until(host.run({ ...pod, metadata: { ...pod.metadata, annotations } }));
   await clock.advance(30_000);
   const [listener] = onRefusal.mock.calls[0]!;
-  listener({ source: '10.244.1.200', reason: 'of another pod' });
-  listener({ source: host.lastReportOf('web').status.podIP!, reason: 'full' });
+  const refuse = (reason: string, source = host.lastReportOf('web').status.podIP!) =>
+    listener({ source, reason });
+  return {
+    ...fixture,
+    refuse,
+    refusals: () => JSON.stringify(recordedEvents).match(/(?<=was refused: )[\w ]+/g),
+  };
+}
+
+test('a pod gets an Event for a refused connection from its own address', async () => {
+  const { clock, refuse, refusals } = await refusing();
+  refuse('of another pod', '10.244.1.200');
+  refuse('full');
   await clock.advance(1_000);
-  expect(JSON.stringify(recordedEvents).match(/was refused: [\w ]+/g)).toEqual(['was refused: full']);
+  expect(refusals()).toEqual(['full']);
+});
+
+test('the last refusal while the node has no NATS is recorded when it reconnects', async () => {
+  const { clock, disconnect, reconnect, refuse, refusals } = await refusing();
+  for (const reasons of [['first', 'last'], []]) {
+    disconnect('agent-1');
+    await clock.advance(1_000);
+    for (const reason of reasons) refuse(reason);
+    reconnect('agent-1');
+    await clock.advance(1_000);
+    expect(refusals()).toEqual(['last']);
+  }
 });
 
 test('a node that shuts down drains its pods', async () => {
