@@ -53,7 +53,7 @@ export function withoutCredentials(backup: Backup, held: readonly HeldCredential
 }
 
 /**
- * Revokes the credentials of all pods if the backup's store is lost, because only that store knew those that were issued
+ * Revokes the credentials of all pods if the backup's store is lost, because only that store knew those issued
  * since. `current` is the store that the backup replaces. Nodes get new credentials for their pods.
  */
 export function withoutPodCredentials(backup: Backup, current: Snapshot | undefined, now: number): Backup {

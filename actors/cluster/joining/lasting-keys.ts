@@ -28,7 +28,7 @@ export type Pool = 'isolated' | 'exempt';
 
 export interface LastingKey {
   readonly name: string;
-  /** Epoch seconds, backdated. All JWTs of one record have this time, so a revocation covers those that are signed after it. */
+  /** Backdated epoch seconds. All JWTs of a record have this time, so a revocation also covers later ones. */
   readonly issuedAt: number;
 }
 
