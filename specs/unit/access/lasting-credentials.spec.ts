@@ -1,7 +1,8 @@
 // In virtual time: the credentials of pods on servers where hosts can revoke, judged by a model of a server's checks.
+import { NEVER } from '../../../actors/cluster/joining/key-holder.ts';
 import { LastingKeys, MAX_KEYS, withLastingRevoked } from '../../../actors/cluster/joining/lasting-keys.ts';
 import { PodCredentials, type PodSigner } from '../../../actors/cluster/joining/pod-credentials.ts';
-import { revocationsOf, revokedKey } from '../../../actors/cluster/joining/revocation.ts';
+import { revocationsOf, revokedKey, withEntries } from '../../../actors/cluster/joining/revocation.ts';
 import { startAgent } from '../../../actors/node/agent/agent.ts';
 import { AgentClient } from '../../../actors/node/agent/api/agent-client.ts';
 import { AGENT_LIMITS } from '../../../actors/node/agent/limits.ts';
@@ -88,7 +89,11 @@ async function cluster({ canRevoke = true } = {}) {
     );
   const restore = () =>
     until(updatePlainRecord(bucket, revokedKey, (list) => withLastingRevoked(list, clock.now())));
-  const processes = { restore, signing, startSigning, startNode, stopNode, askAs012 };
+  const revokeHost = () => {
+    const entry = { role: 'host', name: 'h1', publicKey: 'h1', upTo: 1, until: NEVER };
+    return until(updatePlainRecord(bucket, revokedKey, (list) => withEntries(list, [entry], clock.now())));
+  };
+  const processes = { revokeHost, restore, signing, startSigning, startNode, stopNode, askAs012 };
   return { clock, view, state, kept, files, declare, start, remove, userOf, accepts, stored, ...processes };
 }
 
@@ -310,6 +315,13 @@ test("a running pod keeps its way to connect when its account's exemption change
     'isolated-0',
     1,
   ]);
+});
+
+test('the revocation of a machine is not among those of pods', async () => {
+  const { clock, signing, revokeHost } = await cluster();
+  await revokeHost();
+  await clock.advance(2_000);
+  expect(signing.revocations()).toEqual({});
 });
 
 test('a full pool has no key', () => {
