@@ -6,6 +6,8 @@ export const RUN_IN_MEMORY = [
   'actors/user-kinds/bulk/apply.ts: actor resume',
   'actors/machines/decisions/decide-repair.ts: actor edit',
   'actors/machines/waits/stored-waits.ts: actor resume',
+  'actors/resources/kinds/check-kinds.ts: delete crd ‹name›',
+  'actors/resources/kinds/check-upgrades.ts: actor rollback ‹name› --record-version ‹version›',
   'actors/resources/kinds/check-release.ts: actor rollback ‹name› --move ‹state›=STATE',
   'actors/resources/operations/actor-control.ts: actor resume',
   'actors/resources/operations/operated-record.ts: actor resume',

@@ -163,8 +163,8 @@ export function jobOf(program: Program) {
     down: onContext(down),
   }));
   const renaming = { up: { charging: 'billing' }, down: { billing: 'charging' } };
-  const chargeOf = ({ invokeId, machineId = '(machine)' }: Shape) =>
-    invokeId ?? `0.${machineId}.${invocation}`;
+  const chargeOf = ({ invokeId, machineId }: Shape) =>
+    invokeId ?? `0.${machineId ?? '(machine)'}.${invocation}`;
   const options = {
     ...common,
     machine: createMachine(config as any, {

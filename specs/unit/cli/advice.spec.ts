@@ -290,6 +290,35 @@ describe('advice on a cluster in memory [long]', () => {
     await (await serve('s4', doorWith())).stop();
   });
 
+  const lamps = (kind: string, ...upgrades: string[]): any =>
+    defineKind({
+      kind,
+      machine: createMachine({ on: { touch: { actions: () => {} } } }),
+      upgrades: upgrades.map((name) => ({ name, up: (record) => record, down: (record) => record })),
+    });
+
+  test('an upgrade is withdrawn before another takes its place', async () => {
+    const Dimmed = lamps('Lamp', 'dim');
+    const dimmed = await serve('s5', Dimmed);
+    await rig.client.actor(Dimmed, 'desk').send({ type: 'touch' });
+    const refusal = await serve('s6', lamps('Lamp', 'tint')).then(String, ({ message }) => message);
+    await follow(
+      'actors/resources/kinds/check-upgrades.ts: actor rollback ‹name› --record-version ‹version›',
+      refusal,
+    );
+    const before = await serve('s7', lamps('Lamp'));
+    await dimmed.stop();
+    await before.stop();
+    await (await serve('s8', lamps('Lamp', 'tint'))).stop();
+  });
+
+  test('the actors of a dropped kind are deleted before another kind is added', async () => {
+    const Light = lamps('Light', 'tint');
+    const refusal = await serve('s9', Light).then(String, ({ message }) => message);
+    await follow('actors/resources/kinds/check-kinds.ts: delete crd ‹name›', refusal);
+    await (await serve('s10', Light)).stop();
+  });
+
   test('these are the commands that the table lists', () => {
     expect(advice.followed).toEqual(RUN_IN_MEMORY.toSorted());
   });

@@ -59,6 +59,7 @@ const ARGUMENTS: Record<string, unknown> = {
 
 /** The options that a function checks first. */
 const REQUIRED: Record<string, object> = {
+  'actors.upgradeState': { name: 'same', up: (state: object) => state, down: (state: object) => state },
   'actors.connectApp': { kinds: [Lamp], nats: 'nats://127.0.0.1:1' },
   'actors.defineHandlers': { kind: 'Tab', state: {}, handlers: { add: async () => {} } },
   'actors.defineKind': { kind: 'Lamp', machine },

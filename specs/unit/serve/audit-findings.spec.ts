@@ -40,10 +40,13 @@ test('a read shows an edit of handlers while no replica runs their kind', async 
   const kindOf = (kind: string) =>
     defineHandlers({ kind, state: { cents: 0, name: 'ada' }, mutations: { open() {} } });
   const Wallet = kindOf('Wallet');
+  const Other = kindOf('Other');
   const { client, run, start, stop } = meteredService();
   await run(start([Wallet]));
   await run(Wallet.of(client, 'a').open());
-  await run(start([kindOf('Other')]).then(stop));
+  // The other kind is known already, so the release that drops Wallet adds nothing.
+  await run(start([Wallet, Other]).then(stop));
+  await run(start([Other]).then(stop));
   await run(client.actor(Wallet, 'a').edit({ context: { state: { cents: 5 } } }));
   expect((await run(client.actor(Wallet, 'a').get())).status.state).toEqual({ cents: 5, name: 'ada' });
 });
