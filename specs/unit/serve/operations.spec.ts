@@ -171,7 +171,7 @@ describe('hotReload', () => {
   });
 
   test("applies an upgrade, such as the reference's", async () => {
-    const [example] = /^const scale.*?to cents/ms.exec(readFileSync('docs/reference/deploys.md', 'utf8'))!;
+    const [example] = /^const scale.*?}];$/ms.exec(readFileSync('docs/reference/deploys.md', 'utf8'))!;
     const machine = createMachine({ context: { price: 3 }, on: { look: { actions: () => {} } } });
     const open = async (upgrades: []) => {
       const Item = defineKind({ kind: 'Item', machine, upgrades });
