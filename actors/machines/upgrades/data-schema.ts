@@ -9,6 +9,7 @@ import { orElse } from '../../../schemas/errors.ts';
 import { type HandlersContext, withNewFields } from '../record/stored-call.ts';
 import { messageOf } from '../record/stored-machine.ts';
 import { fromJson } from '../xstate/json.ts';
+import { type Field, withValue } from './declared-fields.ts';
 
 type Fields = Record<string, unknown>;
 
@@ -25,6 +26,10 @@ export class Misfit extends Error {
 }
 
 export const UNDECLARED = 'the schema does not declare this field';
+
+/** No declared type accepts this value, and no schema has this field. */
+const ANYTHING = Symbol('anything');
+const UNKNOWN_NAME = 'troupe.unknown';
 
 export class DataSchema {
   private readonly schema: StandardSchema;
@@ -46,6 +51,23 @@ export class DataSchema {
     return orElse('', () => this.schema['~standard'].jsonSchema?.input(options) ?? '');
   }
 
+  /** Like {@link describe}, with the schema's own members if its library tells nothing. They may differ between processes. */
+  source(): unknown {
+    const text = (_: string, value: unknown) =>
+      typeof value === 'function' || typeof value === 'bigint' || value instanceof RegExp
+        ? String(value)
+        : value;
+    return this.describe() || orElse('', () => JSON.stringify(this.schema, text));
+  }
+
+  /** True if the schema keeps the field only as it keeps any unknown one. Takes stored data that fits. */
+  ignores(stored: object, { names }: Field): boolean {
+    const data = decoded(this.hasObject ? withoutObject(stored) : stored);
+    const keepsAnything = (path: readonly string[]) =>
+      !this.misfitOf(withValue(data as Fields, path, ANYTHING));
+    return keepsAnything(names.with(-1, UNKNOWN_NAME)) && keepsAnything(names);
+  }
+
   /** Takes a stored context. Throws {@link Misfit}. */
   check(context: object): void {
     const misfit = this.misfitIn(context);
@@ -57,14 +79,13 @@ export class DataSchema {
     const stored = this.initial ? (context as HandlersContext).state : context;
     if (this.fitting.has(stored)) return undefined;
     const whole = this.initial ? withNewFields(context as HandlersContext, this.initial) : stored;
-    const misfit = this.misfitOf(this.hasObject ? withoutObject(whole) : whole);
+    const misfit = this.misfitOf(decoded(this.hasObject ? withoutObject(whole) : whole));
     if (!misfit && whole === stored) this.fitting.add(stored);
     return misfit;
   }
 
-  private misfitOf(stored: object): Misfit | undefined {
+  private misfitOf(data: unknown): Misfit | undefined {
     const root = this.initial ? 'state' : 'context';
-    const data = hasTags(stored) ? fromJson(stored, (ref) => ({ ref })) : stored;
     try {
       const result = validate(this.schema, data);
       if (result.issues) return new Misfit(root, keysOf(result.issues[0]!), result.issues[0]!.message);
@@ -74,6 +95,10 @@ export class DataSchema {
       return new Misfit(root, [], `the schema throws: ${messageOf(error)}`);
     }
   }
+}
+
+function decoded(stored: object): unknown {
+  return hasTags(stored) ? fromJson(stored, (ref) => ({ ref })) : stored;
 }
 
 /** It runs at each commit, so it allocates nothing. */

@@ -90,6 +90,10 @@ export function valueIn(data: Data, field: Pick<Field, 'names'>): unknown {
   return parent && Object.hasOwn(parent, name) ? parent[name] : undefined;
 }
 
+export function withValue(parent: Data, [name, ...rest]: readonly string[], value: unknown): Data {
+  return { ...parent, [name!]: rest.length > 0 ? withValue(parent[name!] as Data, rest, value) : value };
+}
+
 /** True if the object for the field exists, and does not have it. */
 export function isMissing({ data, cleared }: Pick<Holder, 'data' | 'cleared'>, field: Field): boolean {
   const parent = parentIn(data, field);
@@ -169,8 +173,7 @@ export class DeclaredFields {
     return holders;
   }
 
-  undeclaredIn({ owner, data }: Holder): Field[] {
-    const declared = this.owners.get(owner);
+  undeclaredIn({ owner, data }: Holder, declared = this.owners.get(owner)): Field[] {
     const names = declared ? Object.keys(data).filter((name) => !declared.has(name)) : [];
     return names.flatMap((name) =>
       data[name] === undefined ? [] : { path: owner + name, owner, names: [name] },

@@ -6,7 +6,7 @@ import { orElse } from '../../../schemas/errors.ts';
 import { messageOf } from '../record/stored-machine.ts';
 import { evaluate, UNKNOWN, UNKNOWN_TEXT } from '../xstate/context-probe.ts';
 import { UpgradeNeeded } from '../xstate/declarations.ts';
-import { type Data, type Field, valueIn } from './declared-fields.ts';
+import { type Data, type Field, valueIn, withValue } from './declared-fields.ts';
 
 const FIX = 'append { up(record), down(record) } to `upgrades` that sets it';
 
@@ -45,10 +45,6 @@ export function initialContextOf(machine: AnyStateMachine, input: unknown, self:
 
 /** A copy of `data` in which the nested fields have their initial values. Throws `UpgradeNeeded`. */
 export function withNestedFields(data: Data, fields: readonly Field[], initial: Data): Data {
-  const withValue = (parent: Data, [name, ...rest]: readonly string[], value: unknown): Data => ({
-    ...parent,
-    [name!]: rest.length > 0 ? withValue(parent[name!] as Data, rest, value) : value,
-  });
   return fields.reduce((whole, field) => {
     const value = valueIn(initial, field);
     if (value === UNKNOWN || taggedText(value)?.includes(UNKNOWN_TEXT))

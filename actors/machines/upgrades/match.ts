@@ -205,8 +205,11 @@ function unclear(from: Former, heirs: readonly Current[], noun: Noun, comparison
   const ids = heirs.map(({ id }) => JSON.stringify(id)).join(' or ');
   const renamings = heirs.map(({ id }) => renaming(from, id, noun, comparison)).join(' or ');
   const advice = noun === 'invoke' && !givenId(from) ? '; an `id` identifies an invoke after any edit' : '';
+  const id = idOf(from, noun, comparison);
+  const doubt =
+    ids === id ? 'continues, since its logic or its source text has changed' : `continues as ${ids}`;
   return new UpgradeNeeded(
-    `it is unclear whether the ${noun} ${idOf(from, noun, comparison)} continues as ${ids}; ` +
+    `it is unclear whether the ${noun} ${id} ${doubt}; ` +
       `if it is the same work, append ${renamings} to \`upgrades\`; ` +
       `if it is other work, append ${renaming(from, undefined, noun, comparison)}${advice}`,
   );

@@ -17,7 +17,7 @@ import type { MachineStepper } from '../xstate/stepper.ts';
 import type { System } from '../xstate/system.ts';
 import { adjustTimers, pendingTimers } from './adjust-timers.ts';
 import { continueChildren, type FormerRelease, hasState, type Replaced } from './continue-children.ts';
-import type { DataSchema } from './data-schema.ts';
+import type { DataSchema, Misfit } from './data-schema.ts';
 import { noteDataUse } from './data-use.ts';
 import { type DeclaredFields, type Field, isMissing } from './declared-fields.ts';
 import { evaluate } from './evaluate.ts';
@@ -49,7 +49,7 @@ export function upgradeMachine(stepper: MachineStepper, stored: State, upgrade: 
     if (upgrade.dataSchema) {
       // The context of a machine that has ended must fit too.
       if (active.length === 0) addFields(root, upgrade);
-      upgrade.dataSchema.check(toJson(root.actor.getSnapshot().context, 'context', () => {}) as object);
+      upgrade.dataSchema.check(storedForm(root.actor.getSnapshot().context));
     }
     for (const one of replaced) renewInput(system, one);
     const finished = active.flatMap(({ ref }) => (machines.has(ref) ? [] : members.get(ref)!));
@@ -118,7 +118,10 @@ function withoutLostStates(
   return { ...state, machine: { ...state.machine, actors: Object.fromEntries(actors) } };
 }
 
-function addFields({ ref, actor, chart, src }: Member, { input, fields, newNested }: Upgrade): void {
+function addFields(
+  { ref, actor, chart, src }: Member,
+  { input, fields, newNested, dataSchema }: Upgrade,
+): void {
   const snapshot = actor.getSnapshot();
   const context = snapshot.context ?? {};
   const added =
@@ -133,10 +136,27 @@ function addFields({ ref, actor, chart, src }: Member, { input, fields, newNeste
   );
   if (missing.length === 0) return;
   const initial = initialContextOf(chart!.machine, ref === ROOT ? input : UNKNOWN, actor);
-  snapshot.context = fields.withData(
-    snapshot.context,
-    withNestedFields(data, missing, fields.dataOf(initial)),
+  const withFields = (some: readonly Field[]) =>
+    fields.withData(snapshot.context, withNestedFields(data, some, fields.dataOf(initial)));
+  const misfitWith = (some: readonly Field[]) => dataSchema?.misfitIn(storedForm(withFields(some)));
+  snapshot.context = withFields((ref === ROOT && fitting(missing, misfitWith)) || missing);
+}
+
+/** Omits the fields that an object must not get, such as another member of a union. Undefined if that does not help. */
+function fitting(
+  fields: readonly Field[],
+  misfitWith: (some: readonly Field[]) => Misfit | undefined,
+): readonly Field[] | undefined {
+  const misfit = misfitWith(fields);
+  if (!misfit) return fields;
+  const others = fields.filter(({ names }) =>
+    names.slice(0, -1).some((name, at) => name !== misfit.keys[at]),
   );
+  return others.length < fields.length ? fitting(others, misfitWith) : undefined;
+}
+
+function storedForm(context: unknown): object {
+  return toJson(context, 'context', () => {}) as object;
 }
 
 /** Other logic gets a new input. Logic that may only be renamed keeps its input, unless that now has other fields. */

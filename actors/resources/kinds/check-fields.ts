@@ -1,7 +1,8 @@
 // Finds the stored data that a release does not declare, and that its `upgrades` do not convert.
 //
-// A schema declares all of the data. Without one, the initial value declares the fields at the top, and a change of
-// that value is a change of the declaration. The release that started last is not checked again, so it always starts.
+// A schema declares the data. Without one, the initial value declares the fields at the top, and a change of that value
+// is a change of the declaration. That also holds for the fields that a schema ignores. The release that started last
+// is not checked again, so it always starts.
 
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import type { CheckedRelease, FieldTypes } from '../../../schemas/custom/releases.ts';
@@ -42,10 +43,15 @@ interface Changes {
   readonly typed: readonly Field[];
   /** True if this actor must not have a field at the top that the release does not declare. */
   isStrict(holder: Holder, record: ActorRecord): boolean;
+  /** True if the schema declares this field of data that fits. */
+  isInSchema(field: Field, data: Holder['data']): boolean;
 }
 
 /** One finding for each entry of `upgrades` that is needed, since that has to suit all actors. */
 type Findings = Map<string, { problem: FieldProblem; key: string; count: number }>;
+
+/** The keys of a table at the top are paths too. */
+const MAX_KNOWN_PATHS = 10_000;
 
 /** Undefined if no record can have a problem. `shapes` resolves to those of all actors, if they are known. */
 export async function fieldCheck(
@@ -78,7 +84,8 @@ export async function fieldCheck(
     if (list.lines.length > 0 || last.version !== newestVersion(definition)) return list.lines;
     if (!(await hasHost(host.world.bus, subjectsOf(host.cluster), definition.kind.plural))) return [];
     const why = 'running replicas can still store it';
-    if (added.length > 0) for (const field of removed) list.add(describe({ field }), why);
+    for (const field of added.length > 0 ? removed : [])
+      if (!changes.isInSchema(field, definition.fields().initial)) list.add(describe({ field }), why);
     for (const field of retyped) {
       const from = lastTypes[field.path] || 'null';
       if (from !== 'null' || standing === 'new') list.add(describe({ field, from }), why);
@@ -106,11 +113,12 @@ function changesOf(definition: DurableDefinition, last: CheckedRelease, isNew: b
   const required = Object.keys(own)
     .map(fieldAt)
     .filter(({ path, names }) => names.length === 1 && !optional.has(path));
+  const inSchema = new Set<string>();
   return {
     former,
     added,
     // A release that has run before ignores the fields that a later one has only added.
-    removed: isNew || added.length > 0 ? onlyIn(former, own).filter(isInferred) : [],
+    removed: isNew || added.length > 0 ? onlyIn(former, own).filter(({ owner }) => owners.has(owner)) : [],
     typed: Object.keys(own)
       .filter((path) => own[path] !== OPEN && own[path] !== former[path])
       .map(fieldAt)
@@ -121,6 +129,13 @@ function changesOf(definition: DurableDefinition, last: CheckedRelease, isNew: b
         ? isNew
         : actor.release?.digest === last.digest &&
           required.some((field) => field.owner === holder.owner && isMissing(holder, field)),
+    isInSchema(field, data) {
+      if (!definition.dataSchema || field.owner !== '') return false;
+      if (inSchema.has(field.path)) return true;
+      if (definition.dataSchema.ignores(data, field)) return false;
+      if (inSchema.size < MAX_KNOWN_PATHS) inSchema.add(field.path);
+      return true;
+    },
   };
 }
 
@@ -151,13 +166,19 @@ function problemsOf(
 ): FieldProblem[] {
   const fields = definition.fields();
   const problems: FieldProblem[] = [];
-  const misfit = misfitOf(record, definition, changes, nowMs);
-  if (misfit) problems.push({ field: fieldAt(String(misfit.keys[0] ?? '')), misfit });
+  const fitted = fittedData(record, definition, changes, nowMs);
+  if (fitted instanceof Misfit)
+    problems.push({ field: fieldAt(String(fitted.keys[0] ?? '')), misfit: fitted });
   for (const holder of fields.holdersIn(record.actor)) {
     const isOwn = ({ owner }: Field) => owner === holder.owner;
-    const undeclared = changes.isStrict(holder, record) ? fields.undeclaredIn(holder) : [];
-    for (const field of [...changes.removed.filter(isOwn), ...undeclared])
-      if (valueIn(holder.data, field) !== undefined) problems.push({ field });
+    const hasSchema = definition.dataSchema && holder.owner === '';
+    const declared = hasSchema ? new Set(Object.keys(fields.initial)) : fields.owners.get(holder.owner);
+    const undeclared = changes.isStrict(holder, record) ? fields.undeclaredIn(holder, declared) : [];
+    for (const field of [...changes.removed.filter(isOwn), ...undeclared]) {
+      if (valueIn(holder.data, field) === undefined) continue;
+      if (hasSchema && (!fitted || fitted instanceof Misfit || changes.isInSchema(field, fitted))) continue;
+      problems.push({ field });
+    }
     for (const field of changes.typed.filter(isOwn)) {
       const value = valueIn(holder.data, field);
       const isEmpty =
@@ -171,13 +192,13 @@ function problemsOf(
   return problems;
 }
 
-/** A whole upgrade is costly, and most actors fit as soon as they have the new fields. */
-function misfitOf(
+/** The data with its new fields, if it has a schema. A whole upgrade is costly, and most actors fit without one. */
+function fittedData(
   record: ActorRecord,
   definition: DurableDefinition,
   { added }: Changes,
   nowMs: number,
-): Misfit | undefined {
+): Holder['data'] | Misfit | undefined {
   const { dataSchema } = definition;
   if (!dataSchema) return undefined;
   const fields = definition.fields();
@@ -185,10 +206,9 @@ function misfitOf(
   const data = fields.dataOf(context);
   const missing = added.filter((field) => field.owner === '' && isMissing({ data, cleared: [] }, field));
   const filled = orElse(data, () => withNestedFields(data, missing, fields.initial));
-  if (!dataSchema.misfitIn(fields.withData(context, filled))) return undefined;
+  if (!dataSchema.misfitIn(fields.withData(context, filled))) return filled;
   try {
-    upgradeStep(record, definition, nowMs);
-    return undefined;
+    return fields.dataOf(upgradeStep(record, definition, nowMs).context);
   } catch (error) {
     return error instanceof Misfit ? error : undefined;
   }

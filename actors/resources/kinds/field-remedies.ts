@@ -40,13 +40,14 @@ export function problemText(
   const { field, from, misfit } = problem;
   const path = JSON.stringify(field.path);
   const option = definition.handlers ? 'state' : 'context';
+  const schema = `\`${option}Schema\``;
   if (misfit) {
     const names = misfit.keys.map(String);
     const isField =
       names.length === 1 || definition.fields().types[names.slice(0, -1).join('.')] === 'object';
     const remedies =
       misfit.reason === UNDECLARED && isField
-        ? undeclared({ path: names.join('.'), owner: '', names }, `\`${option}Schema\``, definition, changes)
+        ? undeclared({ path: names.join('.'), owner: '', names }, `to ${schema}`, definition, changes)
         : [`Correct the schema, or edit the actors, or ${conversion(problem, definition)}`];
     return [misfit.message, ...remedies].join('\n');
   }
@@ -54,15 +55,17 @@ export function problemText(
     const to = definition.fields().types[field.path];
     return [
       `the field ${path} has changed its type from ${from} to ${to}`,
-      `If it can have both types, declare a \`${option}Schema\`.`,
+      `If it can have both types, declare a ${schema}.`,
       `Otherwise ${conversion(problem, definition)}`,
     ].join('\n');
   }
   const place = [field.owner + option, ...field.names.slice(0, -1)].join('.');
   const line = `${keyOf(field.names.at(-1)!)}: undefined`;
+  const hasSchema = definition.dataSchema && field.owner === '';
+  const where = hasSchema ? `with its type to ${schema}` : `to the initial \`${place}\` as \`${line}\``;
   return [
     `this release does not declare the field ${path}`,
-    ...undeclared(field, `the initial \`${place}\` as \`${line}\``, definition, changes),
+    ...undeclared(field, where, definition, changes),
   ].join('\n');
 }
 
@@ -86,7 +89,7 @@ function undeclared(
   const rename = append('rename', field, definition, move(former, next), move(next, former));
   const drop = append('drop', field, definition, `delete ${pathTo(root, former, '?.')};`, '');
   return [
-    `If it is still used, add it to ${where}.`,
+    `If it is still used, add it ${where}.`,
     `If it is now called ${to === PLACEHOLDER ? 'otherwise' : JSON.stringify(to)}, ${rename}`,
     `If its values are no longer needed, ${drop}`,
   ];

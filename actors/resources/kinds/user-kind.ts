@@ -173,7 +173,7 @@ function releaseOf(
     : [machine.config, machineSources(charts), status, replies, publicContext, effects];
   let digest: string | undefined;
   const source = () =>
-    (digest ??= sourceDigest([code, lifecycle], [fields().types, upgrades?.length, dataSchema?.describe()]));
+    (digest ??= sourceDigest([code, lifecycle], [fields().types, upgrades?.length, dataSchema?.source()]));
   return { release, source, fields };
 }
 

@@ -212,6 +212,93 @@ describe.each(Object.entries(SORTS))('a %s', (sort, define) => {
     await expect(serve('s3')).rejects.toThrow('.tip does not fit');
   });
 
+  describe('whose schema keeps unknown fields', () => {
+    const loose = z.looseObject;
+    const nested = (shape: z.ZodRawShape) => z.object({ plan: loose(shape) });
+
+    test.each<[string, z.ZodType, object, object, z.ZodType, object]>([
+      ['cents', item.loose(), { cents: 0 }, { cents: 5 }, loose({ total: z.number() }), { total: 0 }],
+      ['since', loose({ since: optional }), {}, { since: 5 }, loose({ startedAt: optional }), {}],
+      [
+        'plan.cents',
+        nested({ cents: optional }),
+        { plan: { cents: 0 } },
+        { plan: { cents: 5 } },
+        nested({ total: optional }),
+        { plan: { total: 0 } },
+      ],
+    ])('is refused a release that renames %s', async (path, before, initial, data, after, nextInitial) => {
+      const { call, run, serve, service } = await start(before, initial);
+      await call('set', data);
+      await run(service.stop());
+      const message = await serve('s2', [define(after, nextInitial)]).then(() => 'accepted', String);
+      expect(message).toContain(`does not declare the field "${path}"`);
+      expect(message).toMatch(/add it with its type to `(state|context)Schema`/);
+    });
+
+    test('is refused a rename while the former release can still store the field', async () => {
+      const { serve } = await start(item.loose(), { cents: 0 });
+      const renamed = define(loose({ total: z.number() }), { total: 0 });
+      await expect(serve('s2', [renamed])).rejects.toThrow('running replicas can still store it');
+      await serve('s3', [define(loose({ cents: optional, total: z.number() }), { total: 0 })]);
+    });
+
+    test.each<[string, z.ZodType]>([
+      ['an optional field', loose({ cents: optional, total: z.number() })],
+      ['a field of any type', z.object({ cents: z.unknown(), total: z.number() }).partial()],
+      ['a table', z.record(z.string(), z.number())],
+    ])('starts if it declares the stored field as %s', async (_, after) => {
+      const { call, run, serve, service } = await start(item.loose(), { cents: 0 });
+      await call('set', { cents: 5 });
+      await run(service.stop());
+      await serve('s2', [define(after, { total: 0 })]);
+      expect(await call('read')).toEqual({ cents: 5, total: 0 });
+    });
+
+    test('can go back to a release without a stored field', async () => {
+      const { call, run, serve, service } = await start(item.loose(), { cents: 0 });
+      await run(service.stop());
+      const next = await serve('s2', [
+        define(item.extend({ tip: z.number() }).loose(), { cents: 0, tip: 1 }),
+      ]);
+      await call('set', { tip: 2 });
+      await run(next.stop());
+      await serve('s3');
+      expect(await call('read')).toEqual({ cents: 0, tip: 2 });
+    });
+  });
+
+  test('is refused a change of a schema whose library gives no JSON Schema', async () => {
+    const atLeast = (min: bigint): any => {
+      const validate = (value: any) => (value.cents < min ? { issues: [{ message: 'too low' }] } : { value });
+      return { min, '~standard': { version: 1, validate } };
+    };
+    const { call, run, serve, service } = await start(atLeast(-9n), { cents: 0 });
+    await call('set', { cents: -5 });
+    await run(service.stop());
+    await expect(serve('s2', [define(atLeast(0n), { cents: 0 })])).rejects.toThrow('too low');
+  });
+
+  test('gets no new nested field that belongs to another member of a union', async () => {
+    const card = z.object({ sort: z.literal('card'), last4: z.string() });
+    const schema = (none: z.ZodRawShape, limits: z.ZodRawShape) =>
+      z.object({
+        method: z.union([card, z.object({ sort: z.literal('none'), ...none })]),
+        limits: z.object(limits),
+      });
+    const { call, run, serve, service } = await start(schema({}, {}), {
+      method: { sort: 'none' },
+      limits: {},
+    });
+    const method = { sort: 'card', last4: '4242' };
+    await call('set', { method });
+    await run(service.stop());
+    const initial = { method: { sort: 'none', why: '' }, limits: { daily: 9 } };
+    await serve('s2', [define(schema({ why: z.string() }, { daily: z.number() }), initial)]);
+    await call('set', {});
+    expect(await call('read')).toEqual({ method, limits: { daily: 9 } });
+  });
+
   describe('on an actor that does not fit a change which no digest shows', () => {
     async function startWithMisfit() {
       const all = await start(item, { cents: 0 });

@@ -133,6 +133,7 @@ test('a finished invoke does not run again under its new ID', async () => {
 async function printedBy(deploying: Promise<void>): Promise<any[]> {
   const message = await deploying.then(() => 'accepted', String);
   expect(message).toContain('it is unclear whether the invoke');
+  expect(message).not.toMatch(/the invoke (".*?") continues as \1;/);
   const texts = message.match(/renameInvokes\(\{.*?\}\)/g)!;
   return texts.map((text) => new Function('renameInvokes', `return ${text}`)(renameInvokes));
 }
