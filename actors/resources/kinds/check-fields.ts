@@ -168,7 +168,7 @@ function problemsOf(
   const problems: FieldProblem[] = [];
   const fitted = fittedData(record, definition, changes, nowMs);
   if (fitted instanceof Misfit)
-    problems.push({ field: fieldAt(String(fitted.keys[0] ?? '')), misfit: fitted });
+    problems.push(misfitProblem(fitted, fields.dataOf(record.actor.context), changes));
   for (const holder of fields.holdersIn(record.actor)) {
     const isOwn = ({ owner }: Field) => owner === holder.owner;
     const hasSchema = definition.dataSchema && holder.owner === '';
@@ -190,6 +190,16 @@ function problemsOf(
     }
   }
   return problems;
+}
+
+/** A strict schema rejects an unknown field in its own words, at that field or at its object. */
+function misfitProblem(misfit: Misfit, data: Holder['data'], { removed }: Changes): FieldProblem {
+  const { keys } = misfit;
+  const isRejected = (field: Field) =>
+    field.owner === '' &&
+    keys.every((key, at) => key === field.names[at]) &&
+    valueIn(data, field) !== undefined;
+  return { field: fieldAt(String(keys[0] ?? '')), misfit, rejected: removed.find(isRejected) };
 }
 
 /** The data with its new fields, if it has a schema. A whole upgrade is costly, and most actors fit without one. */

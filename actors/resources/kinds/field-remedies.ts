@@ -23,6 +23,8 @@ export interface FieldProblem {
   /** A stored string is not the text of a number. */
   readonly hasOtherText?: boolean;
   readonly misfit?: Misfit;
+  /** The field at the misfit that has left the initial value. */
+  readonly rejected?: Field;
 }
 
 interface Declarations {
@@ -45,10 +47,12 @@ export function problemText(
     const names = misfit.keys.map(String);
     const isField =
       names.length === 1 || definition.fields().types[names.slice(0, -1).join('.')] === 'object';
-    const remedies =
-      misfit.reason === UNDECLARED && isField
-        ? undeclared({ path: names.join('.'), owner: '', names }, `to ${schema}`, definition, changes)
-        : [`Correct the schema, or edit the actors, or ${conversion(problem, definition)}`];
+    const stripped =
+      misfit.reason === UNDECLARED && isField ? { path: names.join('.'), owner: '', names } : undefined;
+    const unknown = stripped ?? problem.rejected;
+    const remedies = unknown
+      ? undeclared(unknown, `to ${schema}`, definition, changes)
+      : [`Correct the schema, or edit the actors, or ${conversion(problem, definition)}`];
     return [misfit.message, ...remedies].join('\n');
   }
   if (from) {

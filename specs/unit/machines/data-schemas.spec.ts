@@ -268,6 +268,22 @@ describe.each(Object.entries(SORTS))('a %s', (sort, define) => {
     });
   });
 
+  test('is told how to rename a field that a strict schema rejects', async () => {
+    const { call, run, serve, service } = await start(item.strict(), { cents: 0 });
+    await call('set', { cents: 5 });
+    await run(service.stop());
+    const renamed = define(z.strictObject({ total: z.number() }), { total: 0 });
+    await expect(serve('s2', [renamed])).rejects.toThrow(/Unrecognized key.*If it is now called "total"/s);
+  });
+
+  test('is told to convert a field that does not fit, although another has left the initial value', async () => {
+    const { call, run, serve, service } = await start(item.extend({ tip: optional }), { cents: 0, tip: 0 });
+    await call('set', { cents: 5 });
+    await run(service.stop());
+    const changed = define(z.object({ cents: z.string(), tip: optional }), { cents: '' });
+    await expect(serve('s2', [changed])).rejects.toThrow('1-convert-cents');
+  });
+
   test('is refused a change of a schema whose library gives no JSON Schema', async () => {
     const atLeast = (min: bigint): any => {
       const validate = (value: any) => (value.cents < min ? { issues: [{ message: 'too low' }] } : { value });
