@@ -51,7 +51,7 @@ export class DataSchema {
     return orElse('', () => this.schema['~standard'].jsonSchema?.input(options) ?? '');
   }
 
-  /** Like {@link describe}, with the schema's own members if its library tells nothing. They may differ between processes. */
+  /** The schema's own members count if its library tells nothing. They may differ between processes. */
   source(): unknown {
     const text = (_: string, value: unknown) =>
       typeof value === 'function' || typeof value === 'bigint' || value instanceof RegExp

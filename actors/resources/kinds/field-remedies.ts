@@ -157,12 +157,12 @@ function append(
   return `append to \`upgrades\` the entry \`${handlers ? `upgradeState(${entry})` : entry}\`${todo}.`;
 }
 
-/** `Object` makes TypeScript accept any field. */
+/** Unlike `structuredClone`, JSON separates the context from a status that shares it. It also has the type `any`. */
 function onRecord(body: string, owner: string): string {
   const children = 'Object.values(record.actor.machine?.actors ?? {}).map(Object)';
   const isChild = `child.src === ${JSON.stringify(owner.split('/').at(-2))} && child.context`;
   const all = owner ? `for (const child of ${children}) if (${isChild}) { ${body} }` : body;
-  return `(stored) => { const record = Object(structuredClone(stored)); ${all} return record; }`;
+  return `(stored) => { const record = JSON.parse(JSON.stringify(stored)); ${all} return record; }`;
 }
 
 function keyOf(name: string): string {

@@ -145,9 +145,7 @@ describe.each(Object.entries(SORTS))('%s', (sort, { define }) => {
   }
 
   const pasted = (source: string): unknown =>
-    new Function('upgradeState', 'structuredClone', `return (${source})`)(upgradeState, (value: unknown) =>
-      JSON.parse(JSON.stringify(value)),
-    );
+    new Function('upgradeState', `return (${source})`)(upgradeState);
   const upgradeIn = (error: unknown) => pasted(entriesIn(error)[0]!);
 
   test.each(DEPLOYS)(
@@ -163,6 +161,18 @@ describe.each(Object.entries(SORTS))('%s', (sort, { define }) => {
       else expect(await result).toEqual(expected);
     },
   );
+
+  if (sort === 'machine')
+    test('the printed entry does not change a status that shares its value with the context', async () => {
+      const { apply, deploy } = await start({ cents: 0 });
+      await apply();
+      const { down }: any = upgradeIn(await deploy({ total: 0 }).catch((error) => error));
+      const context = { total: 5 };
+      expect(down({ object: { status: { context } }, actor: { context } })).toEqual({
+        object: { status: { context: { total: 5 } } },
+        actor: { context: { cents: 5 } },
+      });
+    });
 
   test('the printed entry has to suit every actor', async () => {
     const { apply, deploy } = await start({ zip: '' });
