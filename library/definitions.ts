@@ -63,6 +63,8 @@ const SHARED = {
   ...unlisted('layout', 'stepper', 'invocations', 'release', 'announced', 'replies', 'publicContext'),
   ...unlisted(
     'fields',
+    'source',
+    'dataSchema',
     'dataUse',
     'publicLog',
     'publicProgress',
