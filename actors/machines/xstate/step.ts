@@ -19,6 +19,7 @@ import type { ActorId } from '../../../messaging/identity.ts';
 import type { ActorEffect, ActorMessage, ActorRecord, Cause } from '../../runtime/index.ts';
 import type { State } from '../record/stored-machine.ts';
 import type { ActionInternals } from './internals.ts';
+import { atStepTime } from './step-time.ts';
 
 /** An effect that a machine requested, as data. */
 export interface Effect extends ActorEffect {
@@ -76,7 +77,7 @@ export interface KindLimits {
   maxRecordBytes?(): number;
 }
 
-/** The steps of one kind's machine. `nowMs` is the `at` of a built-in kind's event, and `stepTime()` for a user's. */
+/** The steps of one kind's machine. `nowMs` is `stepTime()`, and also the `at` of a built-in kind's event. */
 export interface Steps {
   start(input: unknown, nowMs?: number, id?: string, origin?: StepOrigin): Step;
   step(state: State, event: AnyEventObject, nowMs?: number, origin?: StepOrigin): Step;
@@ -145,7 +146,9 @@ export class Stepper<
     if (before.status === 'done') return this.toStep(before, false, []);
     this.requested = [];
     const stamped = nowMs === undefined ? event : { ...event, at: nowMs };
-    const after = this.machine.transition(before, stamped, this.scope) as AnyMachineSnapshot;
+    const after: AnyMachineSnapshot = atStepTime(nowMs, () =>
+      this.machine.transition(before, stamped, this.scope),
+    );
     if (after.status === 'error') throw after.error;
     return this.toStep(after, after !== before || this.requested.length > 0, this.requested);
   }

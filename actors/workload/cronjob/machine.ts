@@ -2,8 +2,8 @@
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { neverFires } from '../../../schemas/workload/schedule.ts';
-import { effect } from '../../machines/index.ts';
-import { builtInTypes, kernelEffects } from '../../resources/index.ts';
+import { effect, stepTime } from '../../machines/index.ts';
+import { kernelEffects, machineTypes } from '../../resources/index.ts';
 import { derivedStates, pendingWrites, recordRefusal, setDeadline } from '../toolkit.ts';
 import type { CronEvent } from './events.ts';
 import { type CronContext, endedJobEvents, needsCronUpdate, nextScheduleTime, planCronJob } from './plan.ts';
@@ -25,7 +25,7 @@ const writes = pendingWrites(states, 'syncing', {
 });
 
 export const cronJobMachine = setup({
-  types: builtInTypes<CronContext, CronEvent>(),
+  types: machineTypes<CronContext, CronEvent>(),
   actions: {
     ...kernelEffects,
     createJob: effect<Pick<CronContext, 'jobToCreate' | 'lastScheduledAt'>>(),
@@ -48,10 +48,10 @@ export const cronJobMachine = setup({
   initial: 'waiting',
   on: {
     'cronjob.seen': {
-      guard: ({ context, event }) => needsCronUpdate(context, event, event.at),
+      guard: ({ context, event }) => needsCronUpdate(context, event, stepTime()),
       target: '.syncing',
       actions: enqueueActions(({ context, event, enqueue }) => {
-        const after = planCronJob(context, event, event.at);
+        const after = planCronJob(context, event, stepTime());
         enqueue.assign({ jobToCreate: undefined, refusal: undefined, ...after });
         enqueue('setTimer');
         for (const params of endedJobEvents(context, event)) enqueue({ type: 'note', params });
@@ -65,7 +65,7 @@ export const cronJobMachine = setup({
       }),
     },
     // The commit causes a reconcile, which creates the Job that is due.
-    'cronjob.due': { actions: [assign({ timerFiredAt: ({ event }) => event.at }), 'setTimer'] },
+    'cronjob.due': { actions: [assign({ timerFiredAt: () => stepTime() }), 'setTimer'] },
     'object.deleted': '.gone',
   },
   states: {
@@ -78,9 +78,9 @@ export const cronJobMachine = setup({
         },
         'cronjob.refused': {
           guard: ({ context, event }) => event.name === context.jobToCreate,
-          actions: assign(({ context, event }) => ({
+          actions: assign(({ context }) => ({
             jobToCreate: undefined,
-            refusal: recordRefusal(context.refusal, event.at),
+            refusal: recordRefusal(context.refusal, stepTime()),
           })),
         },
       },
