@@ -61,7 +61,7 @@ const machine = setup({
   },
   guards: { isThisCall: ({ context, event }) => 'call' in event && event.call === context.call },
 }).createMachine({
-  context: ({ self }) => ({ owner: ownerOf(self.id), title: '', call: 0 }),
+  context: ({ self }) => ({ owner: ownerOf(self.id), title: '', call: 0, mail: undefined }),
   initial: 'idle',
   on: {
     notice: { actions: Messages.append(({ event }) => ({ role: 'notice', text: event.text })) },

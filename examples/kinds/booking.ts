@@ -44,7 +44,7 @@ export const bookingMachine = setup({
   },
   delays: { hold: ({ context }) => context.holdMs },
 }).createMachine({
-  context: { cents: 0, holdMs: 600_000 },
+  context: { cents: 0, holdMs: 600_000, receipt: undefined, problem: undefined },
   initial: 'free',
   states: {
     free: {

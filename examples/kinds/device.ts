@@ -21,7 +21,7 @@ const machine = setup({
     })),
   },
 }).createMachine({
-  context: { readings: 0 },
+  context: { readings: 0, device: undefined, celsius: undefined },
   initial: 'offline',
   on: {
     reading: [

@@ -23,7 +23,7 @@ const machine = setup({
   delays: { paymentTimeout: ({ context }) => context.object.spec.payWithinSeconds * 1_000 },
 }).createMachine({
   id: 'order',
-  context: ({ input }) => ({ object: input.object }),
+  context: ({ input }) => ({ object: input.object, payment: undefined, parcel: undefined }),
   initial: 'unpaid',
   states: {
     unpaid: {
