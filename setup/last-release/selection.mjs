@@ -9,12 +9,28 @@ export const CORRECTED = [
     name: 'specs/docs/guides/explore/1.spec.ts: only a paid booking is charged',
     reason: 'It fails with the release too: the guide shows a bug that explore must find.',
   },
+  ...['concepts/1.ts', 'handlers/src/allowance.ts', 'handlers/7.ts', 'handlers/9.ts']
+    .flatMap((path) => [`docs/guides/${path}`, `types of docs/guides/${path}`])
+    .concat('types of exports.ts')
+    .map((name) => ({
+      name,
+      reason: 'The option `internal` is gone: HTTP reaches only the methods in `inputs`.',
+    })),
+  ...['docs/reference/presence/src/lobby.ts', 'types of docs/reference/presence/src/lobby.ts'].map(
+    (name) => ({
+      name,
+      reason: 'Its page calls a method that has no schema in `inputs`.',
+    }),
+  ),
+  { name: 'types of docs/reference/actors/22.ts', reason: 'An upgrade needs a name.' },
 ];
 
 /** Code blocks that print or have a test, but cannot run alone. */
 export const ONLY_COMPILED = [
   // It uses names from elsewhere on its page.
   'docs/guides/history/2.ts',
+  // It needs NATS_URL.
+  'docs/guides/many-actors/1.ts',
   // It needs a running service.
   'docs/guides/history/1.ts',
   // They serve until they are stopped.
