@@ -61,6 +61,7 @@ export const bookingMachine = setup({
     held: { after: { hold: 'expired' }, on: { pay: 'charging', cancel: 'cancelled' } },
     charging: {
       invoke: {
+        id: 'charge',
         src: 'charge',
         input: ({ context, event, self }) => ({
           booking: self.id,

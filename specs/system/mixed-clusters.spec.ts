@@ -80,7 +80,7 @@ test('actors and workloads continue at each step of a rolling update and of its 
   await service[Symbol.asyncDispose]().then(work);
 }, 600_000);
 
-test('a host of the last release takes over a rejected release and one on trial, and rolls them out', async () => {
+test('a host of the last release takes over a rejected release and one on trial, and holds both', async () => {
   await using server = await userNats(JETSTREAM);
   const nats = { servers: server.url };
   const images = { crashing: { run: { exitAfterMs: 200, exitCode: 1 } } };
@@ -100,9 +100,15 @@ test('a host of the last release takes over a rejected release and one on trial,
 
   await host[Symbol.asyncDispose]();
   await using _old = await ofLastRelease('startCluster', { nats, nodes: 1 });
-  for (const name of Object.keys(releases)) {
-    await api.scale('deploy', name, 3);
-    const rolled = await ref(name).until(({ status }) => status?.updatedReplicas === 3, { withinMs: 90_000 });
-    expect(trialOf(rolled)).toBeUndefined();
+  for (const [name, passed] of Object.entries({ rejected: 'False', tried: 'Unknown' })) {
+    const { metadata } = await api.scale('deploy', name, 3).then(() => ref(name).get());
+    const scaled = await ref(name).until(
+      ({ status }) => status?.observedGeneration === metadata.generation && status!.readyReplicas! >= 3,
+      { withinMs: 90_000 },
+    );
+    expect([trialOf(scaled), scaled.status!.updatedReplicas ?? 0]).toEqual([
+      passed,
+      name === 'tried' ? 1 : 0,
+    ]);
   }
 }, 240_000);

@@ -37,6 +37,7 @@ const machine = setup({
     },
     asking: {
       invoke: {
+        id: 'add',
         src: 'add',
         input: ({ context }) => ({ id: context.to, event: add(3, context.from), timeoutMs: 3_600_000 }),
         onDone: { target: 'sending', actions: assign({ position: ({ event }) => event.output.position }) },
