@@ -62,10 +62,26 @@ export class DataSchema {
 
   /** True if the schema keeps the field only as it keeps any unknown one. Takes stored data that fits. */
   ignores(stored: object, { names }: Field): boolean {
-    const data = decoded(this.hasObject ? withoutObject(stored) : stored);
-    const keepsAnything = (path: readonly string[]) =>
-      !this.misfitOf(withValue(data as Fields, path, ANYTHING));
+    const data = this.dataIn(stored);
+    const keepsAnything = (path: readonly string[]) => !this.misfitOf(withValue(data, path, ANYTHING));
     return keepsAnything(names.with(-1, UNKNOWN_NAME)) && keepsAnything(names);
+  }
+
+  /** True if the data fits, and the schema treats the field as it treats any unknown one. */
+  lacks(stored: object, { names }: Field): boolean {
+    const data = this.dataIn(stored);
+    const reasonFor = (name: string) =>
+      this.misfitOf(withValue(data, names.with(-1, name), ANYTHING))?.reason;
+    const name = names.at(-1)!;
+    return (
+      !this.misfitOf(data) && reasonFor(name) === reasonFor(UNKNOWN_NAME)?.replaceAll(UNKNOWN_NAME, name)
+    );
+  }
+
+  /** True if the data fits, and would not with this value in the field. */
+  rejects(stored: object, { names }: Field, value: unknown): boolean {
+    const data = this.dataIn(stored);
+    return !this.misfitOf(data) && this.misfitOf(withValue(data, names, value)) !== undefined;
   }
 
   /** Takes a stored context. Throws {@link Misfit}. */
@@ -79,9 +95,13 @@ export class DataSchema {
     const stored = this.initial ? (context as HandlersContext).state : context;
     if (this.fitting.has(stored)) return undefined;
     const whole = this.initial ? withNewFields(context as HandlersContext, this.initial) : stored;
-    const misfit = this.misfitOf(decoded(this.hasObject ? withoutObject(whole) : whole));
+    const misfit = this.misfitOf(this.dataIn(whole));
     if (!misfit && whole === stored) this.fitting.add(stored);
     return misfit;
+  }
+
+  private dataIn(stored: object): Fields {
+    return decoded(this.hasObject ? withoutObject(stored) : stored) as Fields;
   }
 
   private misfitOf(data: unknown): Misfit | undefined {

@@ -53,6 +53,12 @@ type Findings = Map<string, { problem: FieldProblem; key: string; count: number 
 /** The keys of a table at the top are paths too. */
 const MAX_KNOWN_PATHS = 10_000;
 
+/** A value of each simple type, to ask a schema whether it still accepts that type. */
+const SAMPLES: Record<string, unknown> = { number: 1, string: 'a', boolean: false };
+
+const schemaOf = ({ owner }: Field, { dataSchema }: DurableDefinition) =>
+  owner === '' ? dataSchema : undefined;
+
 /** Undefined if no record can have a problem. `shapes` resolves to those of all actors, if they are known. */
 export async function fieldCheck(
   definition: DurableDefinition,
@@ -65,7 +71,7 @@ export async function fieldCheck(
   const changes = changesOf(definition, last, standing === 'new');
   const { former, added, removed, typed } = changes;
   const lastTypes = { ...last.fields?.lastTypes, ...former };
-  const own = definition.fields().types;
+  const { types: own, initial } = definition.fields();
   const retyped = typed.filter(({ path }) => Object.hasOwn(lastTypes, path) && lastTypes[path] !== own[path]);
   const mayHaveUndeclared = async () =>
     !last.fields?.isChecked ||
@@ -85,7 +91,13 @@ export async function fieldCheck(
     if (!(await hasHost(host.world.bus, subjectsOf(host.cluster), definition.kind.plural))) return [];
     const why = 'running replicas can still store it';
     for (const field of added.length > 0 ? removed : [])
-      if (!changes.isInSchema(field, definition.fields().initial)) list.add(describe({ field }), why);
+      if (schemaOf(field, definition)?.lacks(initial, field) ?? true) list.add(describe({ field }), why);
+    for (const field of Object.keys(own).map(fieldAt)) {
+      const from = former[field.path];
+      if (!from || from === own[field.path] || !Object.hasOwn(SAMPLES, from)) continue;
+      if (schemaOf(field, definition)?.rejects(initial, field, SAMPLES[from]))
+        list.add(describe({ field, from }), why);
+    }
     for (const field of retyped) {
       const from = lastTypes[field.path] || 'null';
       if (from !== 'null' || standing === 'new') list.add(describe({ field, from }), why);

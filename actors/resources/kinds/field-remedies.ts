@@ -59,7 +59,7 @@ export function problemText(
     const to = definition.fields().types[field.path];
     return [
       `the field ${path} has changed its type from ${from} to ${to}`,
-      `If it can have both types, declare a ${schema}.`,
+      `If it can have both types, declare ${definition.dataSchema ? 'both in' : 'a'} ${schema}.`,
       `Otherwise ${conversion(problem, definition)}`,
     ].join('\n');
   }

@@ -212,6 +212,25 @@ describe.each(Object.entries(SORTS))('a %s', (sort, define) => {
     await expect(serve('s3')).rejects.toThrow('.tip does not fit');
   });
 
+  test.each<[string, z.ZodType, object, string | undefined]>([
+    ['a renamed field', z.object({ total: z.number() }), { total: 0 }, 'does not declare the field "cents"'],
+    ['the same in a strict schema', z.strictObject({ total: z.number() }), { total: 0 }, '"cents"'],
+    ['another type', z.object({ cents: z.string() }), { cents: '' }, 'from number to string'],
+    [
+      'a field that became optional',
+      z.object({ cents: optional, total: z.number() }),
+      { total: 0 },
+      undefined,
+    ],
+    ['both types', z.object({ cents: z.string().or(z.number()) }), { cents: '' }, undefined],
+  ])('is checked against running replicas that have no actor yet: %s', async (_, after, initial, refusal) => {
+    const { serve } = await start(item, { cents: 0 });
+    const message = await serve('s2', [define(after, initial)]).then(() => undefined, String);
+    expect(message).toEqual(
+      refusal && expect.stringMatching(`${refusal}.*running replicas can still store it`),
+    );
+  });
+
   describe('whose schema keeps unknown fields', () => {
     const loose = z.looseObject;
     const nested = (shape: z.ZodRawShape) => z.object({ plan: loose(shape) });
