@@ -30,8 +30,9 @@ export const cronJobMachine = setup({
     ...kernelEffects,
     createJob: effect<Pick<CronContext, 'jobToCreate' | 'lastScheduledAt'>>(),
     deleteJobs: effect<{ jobs: CronContext['jobsToDelete'] }>(),
-    setTimer: enqueueActions(({ context, event: { at }, enqueue }) => {
-      setDeadline(enqueue, 'cronjob.due', nextScheduleTime(context, at), at);
+    setTimer: enqueueActions(({ context, enqueue }) => {
+      const now = stepTime();
+      setDeadline(enqueue, 'cronjob.due', nextScheduleTime(context, now), now);
     }),
   },
   guards: states.guards,
