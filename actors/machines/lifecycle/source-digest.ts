@@ -3,7 +3,7 @@
 import { sha256 } from '../../../messaging/system/digest.ts';
 import type { Charts } from '../xstate/charts.ts';
 import { isMachine } from '../xstate/internals.ts';
-import { isRetryMachine } from '../xstate/invoke-identity.ts';
+import { ASKING_LOGIC, isRetryMachine } from '../xstate/invoke-identity.ts';
 
 /** The members of xstate's actions and guards that have its own code, which can change under an unchanged program. */
 const BUILT_IN = new Set(['resolve', 'retryResolve', 'execute', 'check']);
@@ -12,7 +12,10 @@ const BUILT_IN = new Set(['resolve', 'retryResolve', 'execute', 'check']);
 export function machineSources(charts: Charts): unknown[] {
   return charts.all.flatMap(({ machine, sources }) => {
     const { actions, guards, delays } = machine.implementations;
-    const logics = [...sources.values()].map((logic) => !isMachine(logic) && logic.config);
+    // The text of `askActor` is Troupe's, and changes with its releases.
+    const logics = [...sources.values()].map(
+      (logic) => !isMachine(logic) && !ASKING_LOGIC.has(logic) && logic.config,
+    );
     return [logics, isRetryMachine(machine) ? [] : [machine.config, actions, guards, delays]];
   });
 }
