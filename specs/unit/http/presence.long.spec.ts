@@ -45,7 +45,7 @@ const SORTS = {
       log: defineLog<string>(),
       publicLog: (text) => text,
       presence: hasPresence ? presence : undefined,
-      inputs: unchecked('joined', 'left', 'post', 'work'),
+      inputs: unchecked('post', 'work'),
       mutations: {
         joined({ state, caller, refuse }) {
           if (caller === unwelcome?.[0]) throw new Error('a bug');

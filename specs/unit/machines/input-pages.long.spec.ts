@@ -76,7 +76,11 @@ test.each([
   await tick(5);
   await host.crash();
   await tick(5);
-  expect(Math.max(...state.since(revision + 1, '>', 0).map(({ value }) => value.length))).toBeLessThan(5_000);
+  // A restart publishes the kind's definition again.
+  const commits = state
+    .since(revision + 1, '>', 0)
+    .filter(({ key }) => !key.startsWith('customresourcedefinitions.'));
+  expect(Math.max(...commits.map(({ value }) => value.length))).toBeLessThan(5_000);
   expect([inputs, await places()]).toEqual([[input, input], ['page']]);
 });
 

@@ -102,7 +102,8 @@ test('a record whose upgrade throws is Unreadable until a release can read it', 
   const { host, send, status } = await MachineHost.of(machine);
   // The check of the release passes, as it does if a former replica writes the record later.
   let calls = 0;
-  const up = (record: any) => (calls++ === 0 ? record : record.missing.field);
+  // It tries the record once for its fields, and once for its machine.
+  const up = (record: any) => (calls++ < 2 ? record : record.missing.field);
   await host.crash([
     defineKind({ kind: 'Thing', machine, upgrades: [{ name: 'convert', up, down: (record) => record }] }),
   ]);

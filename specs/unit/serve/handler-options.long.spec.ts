@@ -15,6 +15,7 @@ const REASONS = {
   machine: 'The functions are the machine.',
   spec: 'Only calls change the state, and no function would see the write of a spec.',
   events: '`inputs` makes it.',
+  contextSchema: '`stateSchema` makes it.',
   replies: 'The results of the functions are the replies.',
   effects: 'A handler does the outside work.',
   status: 'Clients and projections rely on `status.state`.',

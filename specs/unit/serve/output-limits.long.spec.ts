@@ -64,7 +64,11 @@ describe('a handler', () => {
     await using app = await serve({ kinds: [Hub], time: 'virtual', logger });
     injectLimits(CALL_LIMITS, { count: 150 });
     const read = new Set<number>();
-    const input = (at: number) => ({ toJSON: () => read.add(at).size > 0 });
+    const input = (at: number) => ({
+      get isRead() {
+        return read.add(at).size > 0;
+      },
+    });
     script = ({ call }) =>
       Promise.all(Array.from({ length: 20_000 }, (_, at) => call(Hub, 'b').note(input(at))));
     await expect(Hub.of(app, 'a').run()).rejects.toThrow('one handler may make at most 150 calls');

@@ -370,21 +370,16 @@ test('a value that a message would lose fails its sender, and a usable one arriv
   for (const [value, text] of [
     [NaN, 'NaN'],
     [Promise.resolve(), 'a Promise'],
+    [new URL('http://localhost/'), 'a URL'],
+    [undefined, 'undefined'],
+    [Infinity, 'Infinity'],
   ]) {
     input = { cents: [value] };
     for (const send of senders) await expect(run(send())).rejects.toThrow(`event.input.cents[0] is ${text}`);
   }
-  input = [
-    new URL('http://localhost/'),
-    new (class {
-      cents = 1;
-    })(),
-    undefined,
-    Infinity,
-    -Infinity,
-  ];
+  input = ['http://localhost/', { cents: 1, note: undefined }, null];
   for (const send of senders) await run(send());
-  expect(await bank.entries()).toEqual(Array(5).fill(['http://localhost/', { cents: 1 }, null, null, null]));
+  expect(await bank.entries()).toEqual(Array(5).fill(['http://localhost/', { cents: 1 }, null]));
 });
 
 describe('a machine', () => {
