@@ -20,19 +20,12 @@ import {
   valueIn,
   withNestedFields,
 } from '../../machines/index.ts';
-import {
-  type ActorRecord,
-  hasHost,
-  newestVersion,
-  type Shape,
-  upgradeRecord,
-  versionOf,
-} from '../../runtime/index.ts';
+import { type ActorRecord, hasHost, newestVersion, type Shape, versionOf } from '../../runtime/index.ts';
 import type { CheckHost } from './check-methods.ts';
 import { type FieldProblem, isTextOfNumber, problemText } from './field-remedies.ts';
 import { MAX_PROBLEMS, ProblemList } from './problem-list.ts';
 import { standingOf } from './published-release.ts';
-import type { RecordCheck } from './record-check.ts';
+import { type RecordCheck, upgradedCopy } from './record-check.ts';
 
 /** How a release differs from the one that started last. */
 interface Changes {
@@ -109,7 +102,7 @@ export async function fieldCheck(
     const nowMs = host.world.clock.now();
     // The check of the records reports an upgrade that throws.
     const seen = orElse([], () =>
-      problemsOf(upgradeRecord(record, definition, key), definition, changes, nowMs),
+      problemsOf(upgradedCopy(record, definition, key), definition, changes, nowMs),
     );
     if (seen.length > 0) addFindings(found, key, seen);
   }

@@ -38,7 +38,6 @@ import {
   oldestVersion,
   type Shape,
   ShapeSamples,
-  upgradeRecord,
   versionOf,
   withInputs,
 } from '../../runtime/index.ts';
@@ -50,7 +49,7 @@ import { type CheckHost, checkMethods, type StartingReplica } from './check-meth
 import { checkUpgrades } from './check-upgrades.ts';
 import { MAX_PROBLEMS, ProblemList } from './problem-list.ts';
 import { publishedRelease } from './published-release.ts';
-import { firstProblems, type RecordCheck } from './record-check.ts';
+import { firstProblems, type RecordCheck, upgradedCopy } from './record-check.ts';
 
 /**
  * Returns the CustomResourceDefinition to publish. For a `replica` that starts, the stored work of its kinds is
@@ -150,7 +149,7 @@ function upgradeCheck(
     } else if (isOutdated(record, definition)) {
       const whole = inputPagesOf(record).length > 0 ? await withInputs(bucket, key, record) : record;
       try {
-        const moved = withMoves(upgradeRecord(whole, definition, key), releases, definition);
+        const moved = withMoves(upgradedCopy(whole, definition, key), releases, definition);
         const step = upgradeStep(moved, definition, world.clock.now(), { started: own.releases ?? [] });
         const { object, context } = definition.layout.split(step, moved.object);
         const actor = { ...moved.actor, value: step.value, machine: step.machine, context };

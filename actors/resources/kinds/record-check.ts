@@ -1,6 +1,7 @@
 // Runs the checks of a release that need the stored records, with one pass over their kind.
 
-import type { ActorRecord } from '../../runtime/index.ts';
+import type { DurableDefinition } from '../../machines/index.ts';
+import { type ActorRecord, newestVersion, upgradeRecord, versionOf } from '../../runtime/index.ts';
 import { BATCH, type CheckHost } from './check-methods.ts';
 
 export interface RecordCheck {
@@ -28,4 +29,10 @@ export async function firstProblems(
     if (problems.length > 0) return problems;
   }
   return [];
+}
+
+/** Leaves `record` as it is, also if an upgrade modifies its argument. The view and the next check still read it. */
+export function upgradedCopy(record: ActorRecord, definition: DurableDefinition, key: string): ActorRecord {
+  const hasSteps = versionOf(record) < newestVersion(definition);
+  return upgradeRecord(hasSteps ? JSON.parse(JSON.stringify(record)) : record, definition, key);
 }

@@ -409,3 +409,27 @@ test('a machine that has ended gets the initial value of a field that the schema
     context: { cents: 0, tip: 1 },
   });
 });
+
+test('an upgrade that modifies its argument passes both checks of a record', async () => {
+  const define = (field: string, upgrades: any[]): any =>
+    defineKind({
+      kind: 'Account',
+      contextSchema: z.object({ [field]: z.number() }),
+      machine: createMachine({ context: { [field]: 0 }, on: { set: { actions: assign({ [field]: 5 }) } } }),
+      upgrades,
+    });
+  const rename = (from: string, to: string) => (record: any) => {
+    const { context } = record.actor;
+    if (!(from in context)) fail();
+    context[to] = context[from];
+    delete context[from];
+    return record;
+  };
+  const Account = define('cents', []);
+  const { run, serve, api, service } = await startKinds(Account);
+  await run(api.actor(Account, 'ada').send({ type: 'set' } as never));
+  await run(service.stop());
+  const upgrade = { name: 'total', up: rename('cents', 'total'), down: rename('total', 'cents') };
+  await serve('s2', [define('total', [upgrade])]);
+  expect((await run(api.get('accounts', 'ada'))).status).toMatchObject({ context: { total: 5 } });
+});
