@@ -106,7 +106,7 @@ function handlersOf(world: World, release: number, Fees: any) {
   const { place } = world;
   return defineHandlers({
     kind: 'Account',
-    state: { booked: [] as number[], ...fieldsOf(release) },
+    state: { booked: [] as number[], note: undefined, ...fieldsOf(release) },
     subscribes: subscriptionsOf(world),
     retry: place === 'handler with retry' ? { attempts: 2 } : undefined,
     handlers: {
@@ -128,7 +128,7 @@ function mutationsOf(world: World, release: number) {
   const bookLater = ({ timers }: any, cents: number) => timers.set(`${cents}`, 10).book(cents);
   return defineHandlers({
     kind: 'Account',
-    state: { booked: [], ...fieldsOf(release) },
+    state: { booked: [], note: undefined, ...fieldsOf(release) },
     subscribes: subscriptionsOf(world),
     mutations: { book, deposit: world.place === 'mutation' ? book : bookLater },
   });

@@ -87,7 +87,7 @@ test('a message comes from its dead letter, or from the stream if 0.5.0 has stor
   await jetStream.deleteStream('ITEMS');
   await jetStream.createStream('ITEMS', ['items.>']);
   await send('b', add(7), add(8), add(9));
-  expect(await retry()).toMatchObject({
+  expect(await resultOf(retry())).toMatchObject({
     succeeded: 1,
     failures: [{ message: expect.stringContaining('no longer has message 3') }],
   });
@@ -112,7 +112,11 @@ test('retry by cause publishes the failed publications again, in their order', a
   let isFixed = false;
   bus.subscribe('orders.*', (message) => {
     if (isFixed) stored.push(decode(message.data));
-    message.respond(encode(isFixed ? { stream: 'ORDERS' } : { error: { code: 400, description: 'sealed' } }));
+    message.respond(
+      encode(
+        isFixed ? { stream: 'ORDERS' } : { error: { code: 400, err_code: 10_109, description: 'sealed' } },
+      ),
+    );
   });
   for (const n of [1, 2, 3]) await run((client.actor(Kind, 'a') as any).send({ type: 'order', n }));
   await clock.advance(10_000);

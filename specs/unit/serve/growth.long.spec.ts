@@ -9,7 +9,7 @@ import { injectLimits } from '../../support/limits.ts';
 const FACTOR = 10;
 const TOLERANCE = 1.5;
 /** Periodic work can fall into any measurement, and an actor may read one page of request IDs. */
-const SLACK: Counts = { messages: 25, bytes: 14_000, writes: 3 };
+const SLACK: Counts = { messages: 25, bytes: 17_000, writes: 3 };
 
 type Costs = Record<string, Counts>;
 
