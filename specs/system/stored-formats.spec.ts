@@ -5,7 +5,7 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { runInThisContext } from 'node:vm';
 import { connect } from '@nats-io/transport-node';
-import { defineHandlers, defineKind, defineLog, serve } from 'troupe/actors';
+import { defineHandlers, defineKind, defineLog, renameInvokes, serve } from 'troupe/actors';
 import { fromPromise, setup } from 'xstate';
 import type { DeadLetter } from '../../schemas/dead-letter.ts';
 import { newerServer } from '../support/newer-server.ts';
@@ -74,6 +74,8 @@ test('format 5: a large value that is stored once', async () => {
       },
     }),
     replies: { read: ({ context }) => context.page.text },
+    // The stored invoke had an input, which this one lacks.
+    upgrades: [renameInvokes({ '0.(machine).rendering': '0.(machine).rendering' })],
   });
   await using app = await serve({ nats: nats.url, kinds: [Draft], logger });
   const words = range(600).map((n) => `page${n}`.padEnd(10));
