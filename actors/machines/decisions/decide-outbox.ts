@@ -74,9 +74,16 @@ const LETTERS_SHARE = 0.5;
 export function deletedError({ message, before, actor: { id }, definition }: DurableTurn): TroupeError {
   if (!definition.initialSpec || (message.options?.isSenderDeleted && outboxOf(before)?.messages))
     return notFound(id);
+  if (isBlockedBy(message.from, before)) return notFound(id);
   if (message.options?.refuseIfBusy) return cycleError(String(message.options.refuseIfBusy));
   const text = `${definition.kind.kind} "${id.name}" is being deleted, and its outbox is not empty yet`;
   return new TroupeError('UNAVAILABLE', text);
+}
+
+/** True if the outbox is blocked, and has a message for the sender, which may defer it until its own is answered. */
+function isBlockedBy(sender: string | undefined, record: DurableTurn['before']): boolean {
+  if (!record?.actor.stuck?.some(({ reason }) => reason === 'OutboxBlocked')) return false;
+  return outboxOf(record)?.messages?.some((one) => 'to' in one && one.to === sender) ?? false;
 }
 
 /** Moves the messages that a decision sends into its record. Errors: `TOO_MANY_REQUESTS`. */
