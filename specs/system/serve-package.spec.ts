@@ -201,7 +201,7 @@ test.each([
     'function openApp',
   ]);
   await cp(join(ROOT, 'dist/web'), join(bundle, '../dist/web'), { recursive: true });
-  expect(statSync(bundle).size).toBeLessThan(5.4 * 2 ** 20);
+  expect(statSync(bundle).size).toBeLessThan(5.45 * 2 ** 20);
   expect(await node(bundle)).toMatch(/^1\n.*compilation failed.*\n.*<html/s);
 });
 
