@@ -45,6 +45,6 @@ export const EXCUSES: Record<string, string[]> = {
   ],
   'Only an ambiguous edit needs it, as in specs/support/generated-deploys.': of(
     'troupe/actors',
-    'renameInvokes renameTimers',
+    'renameTimers',
   ),
 };
